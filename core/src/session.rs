@@ -59,6 +59,8 @@ pub struct Session {
     pub conn: ConnId,
     /// Where it was accepted.
     pub listener: ListenerId,
+    /// When.
+    pub accepted: Mono,
     /// The other side's address.
     pub peer: SocketAddr,
     /// Who it is.
@@ -103,6 +105,7 @@ impl Session {
         Session {
             conn,
             listener,
+            accepted: Mono::default(),
             peer,
             principal: Principal::default(),
             entry: Entry::default(),

@@ -19,7 +19,7 @@ use crate::context::RequestContext;
 use crate::controller::forwarding::ForwardedRequest;
 use crate::counts::{Refusals, Requests};
 use crate::digest;
-use crate::group::Client;
+use crate::group::{Client, Connection};
 use crate::limits::Limits;
 use crate::node::{Node, Stage, TurnContext};
 use crate::response::Reply;
@@ -186,7 +186,8 @@ impl Shard {
             }
             let session = self.sessions.get_mut(&conn).expect("still there");
             let stalled_ms = session.stalled_since.map_or(0, |since| now.mono.ms_since(since));
-            let client = Client { host: Some(session.peer.ip()), ..Client::default() };
+            let connection = Connection { id: conn, accepted: session.accepted };
+            let client = Client { host: Some(session.peer.ip()), connection, ..Client::default() };
             let request_context = RequestContext {
                 stalled_ms,
                 held_since: session.stalled_since,
@@ -579,6 +580,7 @@ impl Machine for Shard {
             Event::Dialled { node, lane, conn } => self.node.dialled(&ctx, (node, lane), conn),
             Event::Opened { conn, listener, peer } => {
                 let mut session = Session::new(conn, listener, peer, self.node.limits());
+                session.accepted = now.mono;
                 if listener == ListenerId::OWN {
                     session.principal = Principal::PROGRAM;
                 } else if self.node.config().sasl(listener).is_some() {

@@ -317,6 +317,51 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Kafka's own request tests",
     },
     Mutant {
+        id: "G11",
+        change: "a consumer is asked to revoke a partition that it never received",
+        known_from: "found while this broker was written",
+    },
+    Mutant {
+        id: "G12",
+        change: "a streams member is asked to revoke a task that it never received",
+        known_from: "found while this broker was written",
+    },
+    Mutant {
+        id: "G13",
+        change: "a heartbeat that was delayed beyond a later one is served",
+        known_from: "found while this broker was written",
+    },
+    Mutant {
+        id: "G14",
+        change: "a lost assignment is sent again only in response to a full heartbeat",
+        known_from: "franz-go, which repeats a heartbeat unchanged",
+    },
+    Mutant {
+        id: "G15",
+        change: "a partition is revoked although the response that granted it may have been lost",
+        known_from: "franz-go, which repeats a heartbeat unchanged",
+    },
+    Mutant {
+        id: "G16",
+        change: "a member that has missed a response is fenced for what it has yet to revoke",
+        known_from: "found while this broker was written",
+    },
+    Mutant {
+        id: "G17",
+        change: "a share group's member is fenced after two lost responses",
+        known_from: "found while this broker was written",
+    },
+    Mutant {
+        id: "G18",
+        change: "a rebalance waits for a member ID whose response was lost",
+        known_from: "KIP-394",
+    },
+    Mutant {
+        id: "G19",
+        change: "a new coordinator lets a heartbeat from before its election free a partition",
+        known_from: "found while this broker was written",
+    },
+    Mutant {
         id: "I01",
         change: "an import compares replicas by their last segment, and takes the shorter one",
         known_from: "Sordini 119bbe5",

@@ -1,6 +1,7 @@
 //! The session and rebalance timeouts of members whose assignment the coordinator computes.
 
 use super::Draft;
+use super::channel::Channel;
 use super::timers::Timer;
 use sordini_btree::BTreeMap;
 use sordini_log::Mono;
@@ -14,6 +15,7 @@ struct Deadlines {
     timer: Option<Mono>,
     /// The end of the rebalance timeout, while the member owes a revocation.
     owes: Option<Mono>,
+    channel: Channel,
 }
 
 impl Deadlines {
@@ -42,6 +44,16 @@ impl Liveness {
 
     pub fn insert(&mut self, id: &Str) {
         self.0.entry(id.clone()).or_default();
+    }
+
+    /// Adds a member that was read from the log.
+    pub fn load(&mut self, id: &Str, now: Mono) {
+        self.0.entry(id.clone()).or_default().channel = Channel::loaded(now);
+    }
+
+    /// The connections of a member.
+    pub fn channel(&mut self, id: &str) -> Option<&mut Channel> {
+        self.0.get_mut(id).map(|live| &mut live.channel)
     }
 
     pub fn remove(&mut self, draft: &mut Draft<'_, '_>, id: &Str) {

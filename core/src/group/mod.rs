@@ -15,7 +15,8 @@
 //! and [`streams`] groups.
 
 mod by_topic;
-pub mod classic;
+pub mod channel;
+mod classic;
 mod conns;
 pub mod consumer;
 pub mod describe;
@@ -44,6 +45,7 @@ use crate::metadata::Metadata;
 use crate::share::messages::WindowKey;
 use crate::txn::Producer;
 use by_topic::ByTopic;
+pub use channel::Connection;
 use classic::Classic;
 use conns::Conns;
 use consumer::Consumers;
@@ -156,6 +158,8 @@ pub struct Client {
     pub id: Str,
     /// Its address.
     pub host: Option<IpAddr>,
+    /// The connection that the request came on.
+    pub connection: Connection,
 }
 
 impl Client {

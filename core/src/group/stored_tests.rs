@@ -11,7 +11,7 @@ use sordini_wire::record::group::{
 #[test]
 fn members_with_the_longest_client_id_get_distinct_ids_that_fit() {
     let mut rig = Rig::new();
-    let client = Client { id: "🦀".repeat(STRING_BYTES_MAX / 4).into(), host: None };
+    let client = Client { id: "🦀".repeat(STRING_BYTES_MAX / 4).into(), ..Client::default() };
     let ids = [(); 2].map(|()| {
         let call = rig.call(3);
         rig.turn(|groups, turn| groups.join(turn, call, &client, &member("", &["range"])));

@@ -143,7 +143,7 @@ impl Rig {
     /// Asks to join; returns the number of the request.
     fn ask(&mut self, version: i16, request: JoinGroupRequest) -> u64 {
         let call = self.call(version);
-        let client = Client { id: Str::of("test"), host: None };
+        let client = Client { id: Str::of("test"), ..Client::default() };
         self.turn(|groups, turn| groups.join(turn, call, &client, &request));
         call.id.seq
     }

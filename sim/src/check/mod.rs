@@ -14,6 +14,7 @@ mod compaction;
 mod consumer_view;
 mod dense_offsets;
 mod groups;
+mod groups_converge;
 mod idempotence;
 mod image_kept;
 mod leader_epochs;
@@ -89,6 +90,7 @@ pub const CHECKS: &[Check] = &[
     idempotence::ROW,
     transactions::ROW,
     groups::ROW,
+    groups_converge::ROW,
     compaction::ROW,
     retention::ROW,
     metadata_linearizable::ROW,

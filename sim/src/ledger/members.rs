@@ -16,6 +16,24 @@ pub struct Listing {
     pub api: &'static str,
 }
 
+/// A successful heartbeat.
+#[derive(Clone, Copy, Debug)]
+pub struct Heartbeat {
+    /// The group's number.
+    pub group: u32,
+    /// The member's client.
+    pub client: u32,
+    /// When it was sent, and answered.
+    pub within: (Nanos, Nanos),
+    /// The member's epoch or generation afterwards.
+    pub epoch: i32,
+    /// Whether nothing has happened since the member's last one: it owed and learned nothing, lost
+    /// no connection, and no coordinator has moved.
+    pub is_idle: bool,
+    /// Whether a description has shown the member with something that it was not told.
+    pub is_uninformed: bool,
+}
+
 /// See the module.
 #[derive(Clone, Debug, Default)]
 pub struct Members {
@@ -23,6 +41,10 @@ pub struct Members {
     spans: BTreeMap<(u32, Nanos, u32), (Nanos, String)>,
     /// What administrators were told.
     pub listings: Vec<Listing>,
+    /// In the order of their responses.
+    pub heartbeats: Vec<Heartbeat>,
+    /// A group and a client that has waited longer for its assignment than its scenario allows.
+    pub overdue: Option<(u32, u32, Nanos)>,
 }
 
 impl Members {

@@ -5,8 +5,11 @@
 //! partition from the answer that gives it until it says that it does not read it any more, which
 //! it sometimes puts off. It may forget who it was, as a process does that dies; or sleep, and wake
 //! with a commit that may be long out of date.
+//!
+//! Like real clients, it reports its partitions only when they change, and after a failed heartbeat.
+//! Like franz-go, it sometimes first repeats a failed heartbeat as it was.
 
-use super::membership::Membership;
+use super::membership::{LOSES, Losses, Membership};
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
@@ -16,6 +19,9 @@ use crate::ledger::groups::{CONSUMER, GroupPart, MIXED};
 use crate::scenario::{BadInput, Params};
 use sordini_btree::BTreeMap;
 use sordini_wire::message::Message;
+use sordini_wire::message::consumer_group_describe::{
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
+};
 use sordini_wire::message::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
@@ -39,6 +45,7 @@ pub const ROW: Row = Row {
         ("session", "\"1s\"", "at most group.consumer.session.timeout.ms"),
         ("static", "false", "use static membership"),
         ("mixed", "false", "share the group with groups clients"),
+        LOSES,
     ],
     make,
     draw,
@@ -51,6 +58,8 @@ enum Act {
     Commit(i64),
     /// Say that it is alive, and what it reads.
     Beat,
+    /// Ask what the coordinator has assigned to it.
+    Describe,
     /// Leave the group; a static member comes back.
     Leave,
 }
@@ -70,6 +79,7 @@ struct Member {
     session: Nanos,
     is_static: bool,
     membership: Membership,
+    losses: Losses,
     /// Whether an earlier process may hold its instance ID, or may yet take it.
     has_predecessor: bool,
     act: Option<Act>,
@@ -85,6 +95,12 @@ struct Member {
     epoch: i32,
     /// Whether it says everything with its next heartbeat: an answer was lost.
     says_all: bool,
+    /// The partitions that it last reported.
+    reported: Vec<i32>,
+    /// While a heartbeat is in flight: whether it has the partitions.
+    reports: Option<bool>,
+    /// Whether it has repeated a failed heartbeat as it was, and none has succeeded since.
+    has_repeated: bool,
     /// Id of the topic, once it was told.
     topic: Uuid,
     reads: BTreeMap<i32, Reading>,
@@ -96,6 +112,7 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     let first = if params.flag("mixed")?.unwrap_or(false) { MIXED } else { CONSUMER };
     Ok(Arc::new(Member {
         membership: Membership::default(),
+        losses: Losses::read(params)?,
         has_predecessor: false,
         group: first + params.number("group", 0..1000)?.unwrap_or(0) as u32,
         session: params.time("session")?.unwrap_or(SECOND),
@@ -107,6 +124,9 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         lives: 0,
         epoch: 0,
         says_all: false,
+        reported: Vec::new(),
+        reports: None,
+        has_repeated: false,
         topic: Uuid::ZERO,
         reads: BTreeMap::new(),
         commit: None,
@@ -114,7 +134,8 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
 }
 
 fn draw(chance: &mut Chance) -> String {
-    format!("group = {}\nstatic = {}\n", chance.below(3), chance.odds(1, 4))
+    let (group, is_static, loses) = (chance.below(3), chance.odds(1, 4), chance.pick(&[0, 20]));
+    format!("group = {group}\nstatic = {is_static}\nloses = {loses}\n")
 }
 
 impl Load for Member {
@@ -140,6 +161,7 @@ impl Load for Member {
                 return;
             }
             3..18 => Act::Beat,
+            18..20 => Act::Describe,
             _ => Act::Commit(ctx.chance.below(20) as i64),
         };
         ctx.ledger.tally.begun += 1;
@@ -154,6 +176,10 @@ impl Load for Member {
             _ if !self.knows_coordinator => self.ask_coordinator(ctx),
             _ if self.epoch == 0 || self.says_all => self.ask_heartbeat(ctx),
             Act::Leave => self.ask_leave(ctx),
+            Act::Describe => {
+                let group_ids = vec![self.name(ctx)];
+                ctx.ask(&ConsumerGroupDescribeRequest { group_ids, ..Default::default() }, 1, 0)
+            }
             Act::Commit(_) if self.reads.is_empty() => self.ask_heartbeat(ctx),
             Act::Commit(_) if !self.reads.values().all(is_known) => self.ask_offsets(ctx),
             Act::Commit(more) => self.ask_commit(ctx, more),
@@ -167,6 +193,9 @@ impl Load for Member {
         asked: &Asked,
         answer: &mut Reader,
     ) -> Result<Outcome, Failure> {
+        if self.losses.hit::<ConsumerGroupHeartbeatResponse>(ctx, asked, answer)? {
+            return Ok(Outcome::Unknown(0));
+        }
         self.asked = false;
         match asked.key {
             FindCoordinatorRequest::API_KEY => {
@@ -181,15 +210,21 @@ impl Load for Member {
             }
             OffsetFetchRequest::API_KEY => self.fetched(ctx, asked, answer),
             OffsetCommitRequest::API_KEY => self.committed(ctx, asked, answer),
-            _ => self.heard(ctx, asked, answer),
+            ConsumerGroupDescribeRequest::API_KEY => self.described(ctx, asked, answer),
+            _ => {
+                let outcome = self.heard(ctx, asked, answer);
+                self.reports = None;
+                outcome
+            }
         }
     }
 
     fn lost(&mut self, ctx: &mut ClientContext<'_>) {
         if std::mem::take(&mut self.asked) {
             ctx.ledger.tally.unknown += 1;
-            self.unanswered();
+            self.unanswered(ctx);
         }
+        self.membership.disconnect();
         self.commit = None; // it may have been taken, and may be yet
     }
 
@@ -200,8 +235,12 @@ impl Load for Member {
 
 impl Member {
     /// A request may have had an effect that the member has not heard of.
-    fn unanswered(&mut self) {
-        self.says_all = self.epoch > 0;
+    fn unanswered(&mut self, ctx: &mut ClientContext<'_>) {
+        if let Some(has_reported) = self.reports.take() {
+            let repeats = !has_reported && !self.has_repeated && ctx.chance.odds(1, 3);
+            self.has_repeated |= repeats;
+            self.says_all = self.epoch > 0 && !repeats;
+        }
         self.membership.has_lost = true;
         self.membership.has_lost_join |= self.epoch == 0;
         self.has_predecessor |= self.epoch == 0;
@@ -267,6 +306,9 @@ impl Member {
         let owned = if self.reads.is_empty() { Vec::new() } else { vec![owned] };
         let name = ctx.ledger.topics[usize::from(ctx.topic.0)].name.as_str();
         let says_all = self.epoch == 0 || std::mem::take(&mut self.says_all);
+        let reads: Vec<i32> = self.reads.keys().copied().collect();
+        let reports = says_all || reads != self.reported;
+        (self.reported, self.reports) = (reads, Some(reports));
         let pattern = ctx.chance.odds(1, 4);
         let request = ConsumerGroupHeartbeatRequest {
             group_id: self.name(ctx),
@@ -278,7 +320,7 @@ impl Member {
                 .then(|| if pattern { Vec::new() } else { vec![Str::from(name)] }),
             subscribed_topic_regex: says_all
                 .then(|| if pattern { Str::from(name) } else { Str::EMPTY }),
-            topic_partitions: Some(owned),
+            topic_partitions: reports.then_some(owned),
             ..Default::default()
         };
         ctx.ask(&request, 1, i64::from(self.epoch))
@@ -354,14 +396,14 @@ impl Member {
             // The coordinator is somewhere else, or has not read its log.
             14..=16 => {
                 self.knows_coordinator = false;
-                self.unanswered();
+                self.unanswered(ctx);
                 return Ok(Outcome::Unknown(code));
             }
             // Its epoch is over: the next heartbeat tells it the present one.
             113 => self.says_all = true,
             25 | 69 | 82 | 110 | 111 => {
-                let other = |_: &mut ClientContext<'_>| match code {
-                    110 if self.membership.has_lost => Some("a fenced epoch after a lost response"),
+                let other = |ctx: &mut ClientContext<'_>| match code {
+                    110 => self.membership.fencing_cause(ctx, self.reports == Some(true)),
                     111 if self.has_predecessor => Some("an instance ID that was not released"),
                     _ => None,
                 };
@@ -393,7 +435,7 @@ impl Member {
             self.act = None;
             return Ok(Outcome::Success);
         }
-        self.epoch = heard.member_epoch;
+        (self.epoch, self.has_repeated) = (heard.member_epoch, false);
         if let Some(assignment) = heard.assignment {
             let parts = assignment.topic_partitions.into_iter().next();
             self.topic = parts.as_ref().map_or(self.topic, |parts| parts.topic_id);
@@ -411,6 +453,8 @@ impl Member {
         if !owes {
             self.membership.renew(asked);
         }
+        let is_idle = !owes && self.reports == Some(false) && self.reads.keys().eq(&self.reported);
+        self.membership.beat(ctx, asked, (self.group, self.epoch), is_idle);
         self.membership.confirm(ctx, asked, self.group, &self.id(ctx));
         let until = self.membership.lease(ctx, self.session / MS);
         for partition in self.reads.keys() {
@@ -422,6 +466,26 @@ impl Member {
             return Ok(Outcome::Success);
         }
         Ok(Outcome::Step)
+    }
+
+    fn described(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        asked: &Asked,
+        answer: &mut Reader,
+    ) -> Result<Outcome, Failure> {
+        let mut described: ConsumerGroupDescribeResponse = wire::decoded(answer, asked.version)?;
+        let group = described.groups.pop().ok_or_else(|| Failure::new("wire", "no group"))?;
+        if group.error_code != 0 {
+            return self.told(ctx, asked, group.error_code);
+        }
+        let id = self.id(ctx);
+        let own = group.members.iter().filter(|member| member.member_id == id);
+        let topics = own.flat_map(|member| &member.assignment.topic_partitions);
+        let mut assigned = topics.flat_map(|topic| &topic.partitions);
+        self.membership.is_uninformed = assigned.any(|index| !self.reads.contains_key(index));
+        self.act = None;
+        Ok(Outcome::Success)
     }
 
     fn fetched(

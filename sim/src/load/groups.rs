@@ -10,7 +10,7 @@ mod assignment;
 mod committer;
 mod requests;
 
-use super::membership::Membership;
+use super::membership::{LOSES, Losses, Membership};
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
@@ -44,8 +44,10 @@ pub const ROW: Row = Row {
         ("rebalance", "\"3s\"", "rebalance timeout"),
         ("static", "false", "use static membership; two clients share an ID"),
         ("mixed", "false", "share the group with consumer_groups clients"),
+        ("settles", "", "members never crash or pause, and are assigned within this time"),
         ("transactional", "0", "percentage of commits in a transaction"),
         ("lists", "false", "commit all assigned partitions in one request"),
+        LOSES,
     ],
     make,
     draw,
@@ -89,7 +91,11 @@ struct Member {
     protocol: Protocol,
     transactional_percent: u64,
     lists: bool,
+    /// How long a rebalance may take, and since when it has waited for one.
+    settles: Option<Nanos>,
+    waits_since: Option<Nanos>,
     membership: Membership,
+    losses: Losses,
     /// Of a static member: the join that gave it its ID, and whether that is in flight.
     claim: (usize, bool),
     committer: Committer,
@@ -125,6 +131,9 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         protocol: if is_mixed { Protocol::Consumer } else { Protocol::Opaque },
         transactional_percent: params.number("transactional", 0..101)?.unwrap_or(0),
         lists: params.flag("lists")?.unwrap_or(false),
+        settles: params.time("settles")?,
+        waits_since: None,
+        losses: Losses::read(params)?,
         membership: Membership::default(),
         claim: (0, false),
         committer: Committer::default(),
@@ -157,11 +166,18 @@ impl Load for Member {
     }
 
     fn sample(&mut self, ctx: &mut ClientContext<'_>) {
+        if let Some((limit, since)) = self.settles.zip(self.waits_since)
+            && ctx.now - since > limit
+        {
+            let overdue = (self.group, ctx.client, ctx.now - since);
+            ctx.ledger.groups.members.overdue.get_or_insert(overdue);
+        }
         if self.act.is_some() || ctx.now < self.sleeps_until {
             return; // slower than the rate that was asked for
         }
         let act = match ctx.chance.below(24) {
             0 => Act::Leave,
+            1 | 2 if self.settles.is_some() => Act::Beat,
             1 => {
                 // The process dies, and the next one knows nothing of it.
                 self.forget_id();
@@ -212,6 +228,11 @@ impl Load for Member {
         asked: &Asked,
         answer: &mut Reader,
     ) -> Result<Outcome, Failure> {
+        if self.losses.hit::<JoinGroupResponse>(ctx, asked, answer)?
+            || self.losses.hit::<SyncGroupResponse>(ctx, asked, answer)?
+        {
+            return Ok(Outcome::Unknown(0));
+        }
         self.asked = false;
         if self.committer.is_asking {
             let was_ending = self.committer.must_end();
@@ -235,6 +256,7 @@ impl Load for Member {
                 if heard.error_code == 0 {
                     self.membership.allow_undone_eviction(ctx, self.timeout_ms());
                     self.membership.renew(asked);
+                    self.membership.beat(ctx, asked, (self.group, self.generation), true);
                     self.membership.confirm(ctx, asked, self.group, &self.id);
                     self.lease(ctx)?;
                 }
@@ -260,6 +282,7 @@ impl Load for Member {
             self.claims(ctx).lose(claim);
             self.claim.1 = false;
         }
+        self.membership.disconnect();
         self.committer.lost(ctx);
         self.commits.clear(); // they may have been taken, and may be yet
     }
@@ -449,6 +472,8 @@ impl Member {
         }
         self.membership.allow_undone_eviction(ctx, self.timeout_ms());
         self.membership.confirm(ctx, asked, self.group, &self.id);
+        self.membership.beat(ctx, asked, (self.group, self.generation), false);
+        self.waits_since = None;
         let mine = self.protocol.partitions(synced.assignment)?;
         self.positions = mine.iter().map(|partition| (*partition, -1)).collect();
         if self.group < MIXED {

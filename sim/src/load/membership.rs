@@ -1,9 +1,41 @@
 //! What a group member knows of its membership, and the causes for which it may be evicted.
 
-use super::{Asked, ClientContext};
+use super::{Asked, ClientContext, wire};
 use crate::failure::Failure;
 use crate::heap::Nanos;
+use crate::ledger::members::Heartbeat;
+use crate::scenario::{BadInput, Parameter, Params};
 use sordini_wire::error::ErrorCode;
+use sordini_wire::message::Message;
+use sordini_wire::primitive::Reader;
+
+/// The parameter of [`Losses`].
+pub const LOSES: Parameter = ("loses", "0", "percentage of membership responses that are lost");
+
+/// Responses that a member drops with its connection. Network faults seldom hit the few that change
+/// an assignment.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Losses(u64);
+
+impl Losses {
+    pub fn read(params: &Params<'_>) -> Result<Losses, BadInput> {
+        Ok(Losses(params.number("loses", 0..91)?.unwrap_or(0)))
+    }
+
+    /// Whether this response is an `M`, and is lost. The load must then give up its connection.
+    pub fn hit<M: Message + 'static>(
+        self,
+        ctx: &mut ClientContext<'_>,
+        asked: &Asked,
+        body: &mut Reader,
+    ) -> Result<bool, Failure> {
+        let is_lost = asked.key == M::API_KEY && ctx.happens(self.0);
+        if is_lost {
+            wire::decoded::<M>(body, asked.version)?;
+        }
+        Ok(is_lost)
+    }
+}
 
 /// The membership of one member ID.
 #[derive(Clone, Debug, Default)]
@@ -22,6 +54,10 @@ pub struct Membership {
     pub has_lost_join: bool,
     /// Whether it has asked to leave.
     pub has_left: bool,
+    /// Whether a description has shown it with something that it was not told.
+    pub is_uninformed: bool,
+    /// When its last heartbeat was sent, and the epoch then. `None` after a lost connection.
+    last_beat: Option<(Nanos, i32)>,
 }
 
 impl Membership {
@@ -35,6 +71,37 @@ impl Membership {
     /// The member will join again with the same ID.
     pub fn restart(&mut self) {
         (self.anchor, self.stored, self.proof) = (None, None, None);
+        self.disconnect();
+    }
+
+    /// Its connection is gone.
+    pub fn disconnect(&mut self) {
+        self.last_beat = None;
+    }
+
+    /// A heartbeat has succeeded. `is_idle` if the member owed nothing, and its assignment stays.
+    pub fn beat(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        asked: &Asked,
+        (group, epoch): (u32, i32),
+        is_idle: bool,
+    ) {
+        let (last, failover_at) =
+            (self.last_beat.replace((asked.at, epoch)), ctx.ledger.causes.failover_at);
+        let is_idle = is_idle && last.is_some_and(|(at, last)| failover_at < at && last == epoch);
+        self.is_uninformed &= is_idle;
+        let (client, within, is_uninformed) = (ctx.client, (asked.at, ctx.now), self.is_uninformed);
+        let beat = Heartbeat { group, client, within, epoch, is_idle, is_uninformed };
+        ctx.ledger.groups.members.heartbeats.push(beat);
+    }
+
+    /// Why the member's epoch may be fenced. One lost response or several are no cause if the
+    /// heartbeat `has_report` of what it owns, unless a delayed request has changed the epoch too.
+    pub fn fencing_cause(&self, ctx: &ClientContext<'_>, has_report: bool) -> Option<&'static str> {
+        let may_be_delayed = self.has_lost_join || ctx.ledger.causes.failover_at >= self.joined;
+        (self.has_lost && (may_be_delayed || !has_report))
+            .then_some("a fenced epoch after a lost response")
     }
 
     /// A heartbeat has succeeded, and the coordinator waits for nothing else from the member.

@@ -7,7 +7,7 @@
 pub(crate) mod requests;
 mod session;
 
-use super::membership::Membership;
+use super::membership::{LOSES, Losses, Membership};
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, unclean, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
@@ -40,6 +40,7 @@ pub const ROW: Row = Row {
         ("copies", "true", "copy records to the dead letter queue"),
         ("releases", "15", "percentage of records that are released"),
         ("breaks", "false", "all members leave regularly, so that offsets can be reset"),
+        LOSES,
     ],
     make,
     draw,
@@ -87,11 +88,14 @@ struct Member {
     has_coordinator: bool,
     stalls_until: Nanos,
     membership: Membership,
+    losses: Losses,
     /// Its earlier member IDs.
     lives: u32,
     /// 0 while it is no member.
     epoch: i32,
     heartbeat_due: Nanos,
+    /// Whether its last heartbeat has failed.
+    has_failed: bool,
     assigned: BTreeSet<PartitionKey>,
     /// The topic name and the leader of each partition.
     leaders: BTreeMap<PartitionKey, (String, u32)>,
@@ -113,7 +117,8 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     };
     let sessions = Sessions::new(&group, params.number("releases", 0..101)?.unwrap_or(15));
     let takes_breaks = params.flag("breaks")?.unwrap_or(false);
-    Ok(Arc::new(Member { group, settings, takes_breaks, sessions, ..Member::default() }))
+    let losses = Losses::read(params)?;
+    Ok(Arc::new(Member { group, settings, takes_breaks, sessions, losses, ..Member::default() }))
 }
 
 fn draw(chance: &mut Chance) -> String {
@@ -198,7 +203,7 @@ impl Member {
                 if self.epoch == 0 {
                     self.membership.join(ctx.now);
                 }
-                let says_all = self.epoch == 0 || self.membership.has_lost;
+                let says_all = self.epoch == 0 || self.has_failed;
                 let (id, topics) = (self.id(ctx), says_all.then_some(&settings.topics[..]));
                 ctx.ask(&requests::heartbeat(&self.group, &id, self.epoch, topics), 1, 0)
             }
@@ -230,20 +235,21 @@ impl Member {
     ) -> Result<Outcome, Failure> {
         let (code, number) = (response.error_code, ctx.ledger.groups.number(&self.group));
         if matches!(code, 25 | 69 | 110) && self.epoch > 0 {
-            let cause = code == 110 && self.membership.has_lost;
-            let cause =
-                |_: &mut ClientContext<'_>| cause.then_some("a fenced epoch after a lost response");
+            let cause = self.membership.fencing_cause(ctx, true).filter(|_| code == 110);
+            let cause = |_: &mut ClientContext<'_>| cause;
             self.membership.evicted(ctx, (asked, code), (number, SESSION_MS), cause)?;
             self.restart();
             return Ok(Outcome::Refused(code));
         }
         let outcome = ctx.outcome_at_latest_level(asked, code)?;
-        if outcome != Outcome::Success {
+        self.has_failed = outcome != Outcome::Success;
+        if self.has_failed {
             self.membership.has_lost = true;
             return Ok(outcome);
         }
         (self.epoch, self.heartbeat_due) = (response.member_epoch, ctx.now + HEARTBEAT);
         self.membership.renew(asked);
+        self.membership.beat(ctx, asked, (number, self.epoch), response.assignment.is_none());
         self.membership.confirm(ctx, asked, number, &self.id(ctx));
         if let Some(assignment) = response.assignment {
             let topics = assignment.topic_partitions.iter();
@@ -351,6 +357,9 @@ impl Load for Member {
         asked: &Asked,
         body: &mut Reader,
     ) -> Result<Outcome, Failure> {
+        if self.losses.hit::<ShareGroupHeartbeatResponse>(ctx, asked, body)? {
+            return Ok(Outcome::Unknown(0));
+        }
         self.is_asking = false;
         let step = self.plan.pop_front().expect("a request was sent");
         let outcome = self.on_response(ctx, step, asked, body)?;
@@ -363,7 +372,9 @@ impl Load for Member {
     fn lost(&mut self, ctx: &mut ClientContext<'_>) {
         if std::mem::take(&mut self.is_asking) {
             ctx.ledger.tally.unknown += 1;
-            self.membership.has_lost |= self.plan.front() == Some(&Step::Heartbeat);
+            self.has_failed |= self.plan.front() == Some(&Step::Heartbeat);
+            self.membership.has_lost |= self.has_failed;
+            self.membership.has_lost_join |= self.has_failed && self.epoch == 0;
             if self.plan.front() == Some(&Step::Vanish) {
                 self.restart();
             }

@@ -6,7 +6,7 @@
 
 pub(crate) mod requests;
 
-use super::membership::Membership;
+use super::membership::{LOSES, Losses, Membership};
 use super::single::Single;
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
@@ -41,6 +41,7 @@ pub const ROW: Row = Row {
         ("static", "false", "use static membership"),
         ("converts", "false", "begin as a classic group with committed offsets"),
         ("missing", "false", "read a topic that does not exist, in a group of its own"),
+        LOSES,
     ],
     make,
     draw,
@@ -83,6 +84,7 @@ struct Member {
     at_hand: Single<Act, Option<(GroupPart, usize)>>,
     stalls_until: Nanos,
     membership: Membership,
+    losses: Losses,
     /// Its earlier member IDs.
     lives: u32,
     /// Whether an earlier ID may still hold its instance ID, or may yet take it.
@@ -93,6 +95,10 @@ struct Member {
     /// The active and the standby tasks that it runs, and those that it was assigned.
     running: [Tasks; 2],
     assigned: [Tasks; 2],
+    /// What it last reported; `None` after a failed heartbeat, as in Kafka Streams.
+    reported: Option<[Tasks; 2]>,
+    /// Whether its last heartbeat had its tasks.
+    has_reported: bool,
     /// What the ledger has it own.
     owned: BTreeSet<GroupPart>,
 }
@@ -106,6 +112,7 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         is_static: params.flag("static")?.unwrap_or(false),
         prelude: if converts { vec![Act::JoinClassic, Act::Commit] } else { Vec::new() },
         lacks_source,
+        losses: Losses::read(params)?,
         ..Member::default()
     }))
 }
@@ -113,7 +120,11 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
 fn draw(chance: &mut Chance) -> String {
     let (is_static, converts) = (chance.odds(1, 3), chance.odds(1, 3));
     let (group, missing) = (chance.below(2), chance.odds(1, 12));
-    format!("group = {group}\nstatic = {is_static}\nconverts = {converts}\nmissing = {missing}\n")
+    format!(
+        "group = {group}\nstatic = {is_static}\nconverts = {converts}\nmissing = {missing}\n\
+         loses = {}\n",
+        chance.pick(&[0, 20])
+    )
 }
 
 fn wrong(what: String) -> Failure {
@@ -167,7 +178,6 @@ impl Member {
     }
 
     fn ask_heartbeat(&mut self, ctx: &mut ClientContext<'_>) -> Ask {
-        // After a lost response the coordinator accepts the old epoch only with the tasks revoked.
         if ctx.chance.odds(3, 4) {
             self.revoke(ctx);
         }
@@ -176,6 +186,12 @@ impl Member {
             requests::heartbeat((&self.group, &self.id(ctx)), self.epoch, [active, standby]);
         request.instance_id = self.instance(ctx);
         request.endpoint_information_epoch = self.endpoints_epoch;
+        let reported = self.reported.replace(self.running.clone());
+        self.has_reported = self.epoch == 0 || reported != self.reported;
+        if !self.has_reported {
+            (request.active_tasks, request.standby_tasks, request.warmup_tasks) =
+                (None, None, None);
+        }
         if self.epoch == 0 {
             self.membership.join(ctx.now);
             let source = if self.lacks_source { "absent" } else { ctx.topic_name() }.to_owned();
@@ -225,6 +241,7 @@ impl Member {
     ) -> Result<Outcome, Failure> {
         let outcome = self.outcome(ctx, asked, response.error_code)?;
         if outcome != Outcome::Success {
+            self.reported = None;
             return Ok(outcome);
         }
         (self.epoch, self.endpoints_epoch) =
@@ -249,6 +266,8 @@ impl Member {
             self.membership.renew(asked);
         }
         let (group, id) = (ctx.ledger.groups.number(&self.group), self.id(ctx));
+        let is_idle = !owes && !self.has_reported && self.reported.as_ref() == Some(&self.running);
+        self.membership.beat(ctx, asked, (group, self.epoch), is_idle);
         self.membership.confirm(ctx, asked, group, &id);
         let until = self.membership.lease(ctx, SESSION_MS);
         self.owned = self.parts(ctx);
@@ -277,8 +296,8 @@ impl Member {
             // The next heartbeat brings the new epoch.
             113 => {}
             25 | 69 | 82 | 110 | 111 => {
-                let other = |_: &mut ClientContext<'_>| match code {
-                    110 if self.membership.has_lost => Some("a fenced epoch after a lost response"),
+                let other = |ctx: &mut ClientContext<'_>| match code {
+                    110 => self.membership.fencing_cause(ctx, self.has_reported),
                     111 if self.has_predecessor => Some("an instance ID that was not released"),
                     _ => None,
                 };
@@ -302,7 +321,7 @@ impl Member {
     }
 
     fn on_description(
-        &self,
+        &mut self,
         ctx: &mut ClientContext<'_>,
         asked: &Asked,
         mut response: StreamsGroupDescribeResponse,
@@ -315,6 +334,12 @@ impl Member {
         if !ctx.ledger.groups.is_damaged(group) {
             requests::check_description(&found).map_err(wrong)?;
         }
+        let id = self.id(ctx);
+        let mut own = found.members.iter().filter(|member| *member.member_id == *id);
+        self.membership.is_uninformed = own.any(|member| {
+            let active = requests::tasks(&member.assignment.active_tasks);
+            active.iter().any(|task| !self.running[0].contains(task))
+        });
         let members = found.members.iter().map(|member| member.member_id.to_string()).collect();
         let (within, api) = ((asked.at, ctx.now), "StreamsGroupDescribe");
         ctx.ledger.groups.members.listings.push(Listing { group, within, members, api });
@@ -404,6 +429,9 @@ impl Load for Member {
         asked: &Asked,
         body: &mut Reader,
     ) -> Result<Outcome, Failure> {
+        if self.losses.hit::<StreamsGroupHeartbeatResponse>(ctx, asked, body)? {
+            return Ok(Outcome::Unknown(0));
+        }
         let (&act, &commit) = self.at_hand.asked()?;
         self.at_hand.done();
         match act {
@@ -452,7 +480,9 @@ impl Load for Member {
     fn lost(&mut self, ctx: &mut ClientContext<'_>) {
         let is_heartbeat = self.at_hand.asked().is_ok_and(|(act, _)| *act == Act::Heartbeat);
         self.at_hand.lost(ctx);
+        self.membership.disconnect();
         if is_heartbeat {
+            self.reported = None;
             self.unanswered();
         }
     }

@@ -1,6 +1,6 @@
 //! From one generation to the next: who is waited for, and for how long.
 
-use super::{Classic, FirstMembers, Joining, Phase};
+use super::{Classic, FirstMembers, Joining, Phase, Promise};
 use crate::group::timers::Timer;
 use crate::group::{Draft, Leaves, Refusal, Reply};
 use sordini_btree::BTreeMap;
@@ -74,7 +74,8 @@ impl Classic {
     /// Whether nobody is waited for.
     fn all_joined(&self, draft: &Draft<'_, '_>) -> bool {
         let now = draft.turn.now.mono;
-        self.joined == self.members.len() && self.promised.values().all(|p| p.held_until <= now)
+        let is_over = |p: &Promise| mutant!(G18, p.held_until, p.expires) <= now;
+        self.joined == self.members.len() && self.promised.values().all(is_over)
     }
 
     /// Ends the wait for members if all are there; the first of a group wait for their time.

@@ -1,9 +1,13 @@
 //! ConsumerGroupHeartbeat: a member joins, says what it wants and what it reads, and goes.
+//!
+//! Clients report their partitions only when these change, and once after a failed heartbeat. So a
+//! member that may have missed a response first gets its assignment again, and moves on from there.
 
 use super::saved::{AWAY, Change, Held, HeldParts, Progress, detached};
 use super::{Consumers, Member, check_size, is_classic, patterns, plain, put, reconcile};
 use crate::group::{Client, Draft, Groups, Leaves, Members, Refusal, Turn};
 use rand_core::Rng;
+use sordini_mutant::mutant;
 use sordini_wire::message::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
@@ -66,6 +70,7 @@ impl Groups {
                 let words = format!("Group {id} is not a consumer group.");
                 return Err(Refused::new(Refusal::NotFound, words));
             };
+            group.check_connection(draft, client, request)?;
             match request.member_epoch {
                 ..0 => group.leave(draft, request),
                 _ => group.beat(draft, client, request),
@@ -95,6 +100,20 @@ impl Groups {
 }
 
 impl Consumers {
+    /// Refuses a heartbeat that may have been delayed beyond a later one.
+    fn check_connection(
+        &mut self,
+        draft: &Draft<'_, '_>,
+        client: &Client,
+        request: &ConsumerGroupHeartbeatRequest,
+    ) -> Result<(), Refused> {
+        let Some(channel) = self.live.channel(&request.member_id) else { return Ok(()) };
+        let held = draft.saved.consumer.held(&request.member_id);
+        let owned = request.topic_partitions.as_deref().filter(|_| request.member_epoch >= JOINS);
+        let keeps = |owned| reconcile::reads_all(owned, &[&held.assigned, &held.revoking]);
+        channel.check(client.connection, !owned.is_none_or(keeps))
+    }
+
     fn beat(
         &mut self,
         draft: &mut Draft<'_, '_>,
@@ -108,10 +127,18 @@ impl Consumers {
         let wishes_changed = said.is_some_and(|said| self.hear(draft, &id, said));
         self.follow(draft, wishes_changed);
         let owned = request.topic_partitions.as_deref();
-        // An older request may say what was true before the last answer.
-        let is_present =
-            [JOINS, draft.saved.consumer.held(&id).epoch].contains(&request.member_epoch);
-        let changed = self.reconcile(draft, &id, owned.filter(|_| is_present));
+        let channel = self.live.channel(&id).expect("a member");
+        let arrival = channel.arrive(client.connection, owned.is_some());
+        let saved = &draft.saved.consumer;
+        let has_missed = ![JOINS, saved.held(&id).epoch].contains(&request.member_epoch);
+        let waits = |next: &Held| {
+            mutant!(G15, arrival.may_lack_grant, false) && next.progress == Progress::Revoking
+        };
+        let next = match has_missed {
+            true => mutant!(G11, None, reconcile::next(saved, &id, None)),
+            false => reconcile::next(saved, &id, owned).filter(|next| !waits(next)),
+        };
+        let changed = next.is_some_and(|next| self.advance(draft, &id, next));
         self.heard(draft, &id);
         if let Some(why) = self.lookups.refusal(&draft.saved.consumer.members[&id]) {
             return Err(Refused::too_large(why));
@@ -121,7 +148,18 @@ impl Consumers {
         let names_topics =
             request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
         let is_full = request.rebalance_timeout_ms != -1 && names_topics && owned.is_some();
-        let tells = request.member_epoch == JOINS || is_full || changed;
+        let differs = owned.map(|owned| {
+            let assigned = &[&held.assigned];
+            !(reconcile::reads_all(owned, assigned) && reconcile::reads_only(owned, assigned))
+        });
+        if changed || differs == Some(true) {
+            self.live.channel(&id).expect("a member").announce();
+        }
+        let repeats = mutant!(G14, has_missed || arrival.has_reconnected, false);
+        let tells = request.member_epoch == JOINS
+            || is_full
+            || changed
+            || repeats && differs != Some(false);
         let response = ConsumerGroupHeartbeatResponse {
             member_id: Some(id.clone()),
             member_epoch: held.epoch,
@@ -197,7 +235,8 @@ impl Consumers {
         };
         // The answer with the new epoch may have been lost.
         let owned = request.topic_partitions.as_deref();
-        if told == held.previous_epoch && reconcile::reads_only(owned, &held.assigned) {
+        let given = [&held.assigned, mutant!(G16, &held.revoking, &held.assigned)];
+        if told == held.previous_epoch && owned.is_some_and(|o| reconcile::reads_only(o, &given)) {
             return Ok(());
         }
         let words = format!(
@@ -273,17 +312,21 @@ impl Consumers {
         changed
     }
 
-    /// Takes a member a step further to its target. Returns whether it may read other partitions
-    /// now.
+    /// Takes a member a step further to its target.
     pub(super) fn reconcile(
         &mut self,
         draft: &mut Draft<'_, '_>,
         id: &Str,
         owned: Option<&[TopicPartitions]>,
-    ) -> bool {
-        let saved = &draft.saved.consumer;
-        let Some(held) = reconcile::next(saved, id, owned) else { return false };
-        let changed = !same_parts(&held.assigned, &saved.held(id).assigned);
+    ) {
+        if let Some(held) = reconcile::next(&draft.saved.consumer, id, owned) {
+            self.advance(draft, id, held);
+        }
+    }
+
+    /// Stores such a step. Returns whether the member may read other partitions now.
+    fn advance(&mut self, draft: &mut Draft<'_, '_>, id: &Str, held: Held) -> bool {
+        let changed = !same_parts(&held.assigned, &draft.saved.consumer.held(id).assigned);
         put(draft, Change::Held { member: id.clone(), held: Some(held) });
         self.settled(draft, id);
         self.owe_revocation(draft, id);

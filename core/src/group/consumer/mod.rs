@@ -77,6 +77,7 @@ impl Consumers {
         let mut group = Consumers::default();
         for id in ids {
             group.note(draft, &id);
+            group.live.load(&id, draft.turn.now.mono);
             let ms = session_ms(draft, &id);
             group.live.expect(draft, &id, mutant!(G07, ms, 0));
             group.owe_revocation(draft, &id);

@@ -4,6 +4,7 @@
 //! been given up. Nobody gets one before, so no two members ever read the same.
 
 use super::saved::{Held, HeldParts, Progress, Saved};
+use sordini_btree::BTreeSet;
 use sordini_mutant::mutant;
 use sordini_wire::message::consumer_group_heartbeat::TopicPartitions;
 
@@ -59,11 +60,18 @@ fn reads(owned: Option<&[TopicPartitions]>, parts: &HeldParts) -> bool {
     owned.any(|(topic, part)| parts.get(&topic).is_some_and(|parts| parts.contains_key(part)))
 }
 
-/// Whether a member says that it reads nothing but what it was given.
-pub fn reads_only(owned: Option<&[TopicPartitions]>, parts: &HeldParts) -> bool {
-    let Some(owned) = owned else { return false };
+/// Whether each owned partition is in one of these sets.
+pub fn reads_only(owned: &[TopicPartitions], sets: &[&HeldParts]) -> bool {
     owned.iter().all(|topic| {
-        let given = parts.get(&topic.topic_id);
-        topic.partitions.iter().all(|part| given.is_some_and(|given| given.contains_key(part)))
+        let given = || sets.iter().filter_map(|set| set.get(&topic.topic_id));
+        topic.partitions.iter().all(|part| given().any(|given| given.contains_key(part)))
     })
+}
+
+/// Whether all partitions of these sets are owned.
+pub fn reads_all(owned: &[TopicPartitions], sets: &[&HeldParts]) -> bool {
+    let owned = owned.iter().flat_map(|t| t.partitions.iter().map(|part| (t.topic_id, *part)));
+    let owned: BTreeSet<_> = owned.collect();
+    let mut topics = sets.iter().flat_map(|set| set.iter());
+    topics.all(|(topic, parts)| parts.keys().all(|part| owned.contains(&(*topic, *part))))
 }

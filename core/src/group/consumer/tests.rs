@@ -1,12 +1,13 @@
 //! Groups of the new protocol without a node.
 
+mod lost;
 mod patterns;
 
 use super::Heard;
 use super::saved::{Change, Parts};
 use crate::group::offsets::{Commit, Committer};
 use crate::group::tests::{GROUP, Rig, member as classic};
-use crate::group::{Change as GroupChange, Client, Leaves, Refusal};
+use crate::group::{Change as GroupChange, Client, Connection, Leaves, Refusal};
 use crate::metadata::{Fold, MetadataRecord, NodeId, Resource, ResourceKind, TopicId};
 use sordini_btree::BTreeMap;
 use sordini_log::Wall;
@@ -33,10 +34,12 @@ struct Consumer {
     instance: Option<Str>,
     epoch: i32,
     reads: Parts,
+    connection: Connection,
 }
 
 fn consumer(id: &'static str) -> Consumer {
-    Consumer { id: Str::of(id), instance: None, epoch: 0, reads: Parts::new() }
+    let connection = Connection::default();
+    Consumer { id: Str::of(id), instance: None, epoch: 0, reads: Parts::new(), connection }
 }
 
 fn static_consumer(id: &'static str, instance: &'static str) -> Consumer {
@@ -77,7 +80,7 @@ impl Consumer {
         rig: &mut Rig,
         request: ConsumerGroupHeartbeatRequest,
     ) -> Result<Leaves, Refusal> {
-        let client = Client { id: Str::of("test"), host: None };
+        let client = Client { id: Str::of("test"), host: None, connection: self.connection };
         let heard = rig.turn(|groups, turn| groups.consumer_heartbeat(turn, &client, &request));
         let Heard { response, leaves } = heard.map_err(|refused| refused.why)?;
         self.epoch = response.member_epoch;

@@ -20,6 +20,7 @@ use crate::share::stored::has_dead_letters;
 use saved::{Change, Saved};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Mono, Offset};
+use sordini_mutant::mutant;
 use sordini_wire::message::share_group_heartbeat::{
     Assignment, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, TopicPartitions,
 };
@@ -88,7 +89,7 @@ impl ShareGroup {
         let ids: BTreeSet<Str> =
             saved.members.keys().chain(saved.assignments.keys()).cloned().collect();
         for id in ids {
-            group.live.insert(&id);
+            group.live.load(&id, draft.turn.now.mono);
             group.extend_session(draft, &id);
         }
         if draft.saved.share.windows.values().any(|window| has_dead_letters(window)) {
@@ -115,6 +116,8 @@ impl ShareGroup {
     ) -> Result<Beat<ShareGroupHeartbeatResponse>, Refused> {
         let (id, sent) = (&request.member_id.detached(), request.member_epoch);
         let drafted = draft.turn.records.len();
+        // A delayed heartbeat could bring back an old subscription.
+        self.live.channel(id).map_or(Ok(()), |channel| channel.check(client.connection, false))?;
         check_member(draft, id, sent)?;
         let mut response =
             ShareGroupHeartbeatResponse { member_id: Some(id.clone()), ..Default::default() };
@@ -125,16 +128,24 @@ impl ShareGroup {
         }
         let has_resubscribed = update_member(draft, id, client, request)?;
         self.live.insert(id);
+        let arrival =
+            self.live.channel(id).expect("just inserted").arrive(client.connection, false);
         self.extend_session(draft, id);
         let looked_at = self.looked_at.replace(draft.turn.topics.end());
         let may_differ = looked_at != self.looked_at;
         if has_resubscribed || may_differ && !draft.saved.share.has_topics_of(draft.turn.topics) {
             self.begin_epoch(draft);
         }
-        self.assign(draft, id);
+        // An older epoch means that a response was lost, and with it the assignment. If the member
+        // moved on, a second loss would leave it two epochs behind, and fence it.
+        let own = draft.saved.share.assignments.get(id);
+        let has_missed = sent != JOINS && own.is_some_and(|own| own.member_epoch != sent);
+        if !mutant!(G17, has_missed, false) {
+            self.assign(draft, id);
+        }
         let current = &draft.saved.share.assignments[id];
-        // An older epoch means that a response was lost, and with it the assignment.
         let tells = sent != current.member_epoch || request.subscribed_topic_names.is_some();
+        let tells = tells || arrival.has_reconnected;
         response.member_epoch = current.member_epoch;
         response.heartbeat_interval_ms =
             draft.turn.settings.share.heartbeat_ms(draft.turn.topics, draft.id);

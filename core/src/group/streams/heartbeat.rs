@@ -1,4 +1,6 @@
 //! StreamsGroupHeartbeat: a member joins, reports its tasks, gets its assignment, and leaves.
+//!
+//! As in consumer groups, a member that may have missed a response first gets its assignment again.
 
 use super::assignor::Part;
 use super::saved::{Change, Saved};
@@ -7,7 +9,8 @@ use super::{KIND, StreamsGroup, put, put_target_epoch, reconcile, show, tasks};
 use crate::group::consumer::Refused;
 use crate::group::rules::{self, Beat};
 use crate::group::stored::Stored;
-use crate::group::{Client, Draft, Groups, Members, Refusal, Turn};
+use crate::group::{Client, Connection, Draft, Groups, Members, Refusal, Turn};
+use sordini_mutant::mutant;
 use sordini_wire::message::streams_group_heartbeat::{
     Status, StreamsGroupHeartbeatRequest as Request, StreamsGroupHeartbeatResponse as Response,
     TopicInfo,
@@ -42,6 +45,9 @@ impl Groups {
             if !(converts || matches!(members, Members::Streams(_))) {
                 return Err(rules::wrong_type(id, KIND));
             }
+            if let Members::Streams(group) = members {
+                group.check_connection(&draft.saved.streams, client.connection, request)?;
+            }
             let twin = check_member(draft, request)?;
             if let Members::Streams(group) = members {
                 check_tasks(&draft.saved.streams, &group.layout, request)?;
@@ -53,7 +59,10 @@ impl Groups {
             let Members::Streams(group) = members else { unreachable!("just converted") };
             Ok(match request.member_epoch {
                 ..JOINS => (group.leave(draft, request), Vec::new()),
-                _ => (group.beat(draft, request, twin, updates), group.layout.missing.clone()),
+                _ => {
+                    let beat = group.beat(draft, client.connection, request, twin, updates);
+                    (beat, group.layout.missing.clone())
+                }
             })
         });
         done.unwrap_or_else(|| Err(rules::not_found(id)))
@@ -81,6 +90,11 @@ fn owned(request: &Request) -> Option<Part> {
     Some(Part { active: tasks::read(active), standby: tasks::read(standby) })
 }
 
+/// Whether a static member has stopped.
+fn is_away(saved: &Saved, id: &Str) -> bool {
+    saved.current.get(id).is_none_or(|current| current.member_epoch == AWAY)
+}
+
 /// Whether the sender may join or go on. Returns the static member that it replaces, if any.
 fn check_member(draft: &Draft<'_, '_>, request: &Request) -> Result<Option<Str>, Refused> {
     let (saved, id, sent) = (&draft.saved.streams, &request.member_id, request.member_epoch);
@@ -90,9 +104,8 @@ fn check_member(draft: &Draft<'_, '_>, request: &Request) -> Result<Option<Str>,
         saved.members.iter().find(|(_, member)| is_instance(member)).map(|(id, _)| (instance, id))
     });
     if let Some((instance, twin)) = twin {
-        let is_away = saved.current.get(twin).is_none_or(|current| current.member_epoch == AWAY);
         let why = if sent == JOINS { Refusal::InstanceTaken } else { Refusal::Fenced };
-        return match sent == JOINS && is_away {
+        return match sent == JOINS && is_away(saved, twin) {
             true => Ok(Some(twin.clone())),
             false => Err(Refused::new(why, format!("Member {twin} has instance ID {instance}."))),
         };
@@ -108,7 +121,8 @@ fn check_member(draft: &Draft<'_, '_>, request: &Request) -> Result<Option<Str>,
     // The response with the new epoch may have been lost.
     let has_missed = || {
         sent == current.previous_member_epoch
-            && owned(request).is_some_and(|owned| reconcile::runs_only(&owned, current))
+            && owned(request)
+                .is_some_and(|owned| reconcile::covers(&reconcile::held(current), &owned))
     };
     // Only a join carries the topology, so members must rejoin if its record was corrupt.
     if sent > JOINS && saved.topology.is_none() {
@@ -164,7 +178,7 @@ fn check_updates(
         let size = (new.encoded_len(), new.memory());
         rules::check_size(draft.turn, ids, known.map(Stored::memory), size)?;
     }
-    let topology = new_topology(saved, request, known.is_some())?;
+    let topology = new_topology(saved, request)?;
     if let Some(new) = &topology {
         let (known, size) = (saved.topology.as_ref(), (new.encoded_len(), new.memory()));
         rules::check_size(draft.turn, ids, known.map(Stored::memory), size)?;
@@ -195,21 +209,18 @@ fn member(known: Option<&Stored<Member>>, client: &Client, request: &Request) ->
     }
 }
 
-/// The topology that a request gives its group. Only a member that is alone can change it.
-fn new_topology(
-    saved: &Saved,
-    request: &Request,
-    is_member: bool,
-) -> Result<Option<Stored<Topology>>, Refused> {
+/// The topology that a request gives its group. It can change only while no other member runs.
+fn new_topology(saved: &Saved, request: &Request) -> Result<Option<Stored<Topology>>, Refused> {
     let Some(sent) = &request.topology else { return Ok(None) };
     let mut subtopologies = sent.subtopologies.clone();
     subtopologies.sort_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
     let new = Topology { epoch: sent.epoch, subtopologies, ..Default::default() };
+    let is_idle = |id: &Str| *id == request.member_id || is_away(saved, id);
     match &saved.topology {
         Some(known) if **known == new => Ok(None),
         // Members can outlast a topology whose record was corrupt.
         None => Ok(Some(Stored::new(&new))),
-        _ if saved.members.len() == usize::from(is_member) => Ok(Some(Stored::new(&new))),
+        _ if saved.members.keys().all(is_idle) => Ok(Some(Stored::new(&new))),
         Some(known) if new.epoch < known.epoch => Ok(None),
         _ => {
             let why = "The topology differs from that of the group's members. Stop them first.";
@@ -219,9 +230,25 @@ fn new_topology(
 }
 
 impl StreamsGroup {
+    /// Refuses a heartbeat that may have been delayed beyond a later one.
+    fn check_connection(
+        &mut self,
+        saved: &Saved,
+        connection: Connection,
+        request: &Request,
+    ) -> Result<(), Refused> {
+        let Some(channel) = self.live.channel(&request.member_id) else { return Ok(()) };
+        let owned = owned(request).filter(|_| request.member_epoch >= JOINS);
+        let releases = owned.zip(saved.current.get(&request.member_id));
+        let releases = releases
+            .is_some_and(|(owned, current)| !reconcile::covers(&owned, &reconcile::held(current)));
+        channel.check(connection, releases)
+    }
+
     fn beat(
         &mut self,
         draft: &mut Draft<'_, '_>,
+        connection: Connection,
         request: &Request,
         twin: Option<Str>,
         updates: Updates,
@@ -238,14 +265,7 @@ impl StreamsGroup {
         self.live.insert(id);
         self.extend_session(draft, id);
         self.follow(draft, has_changed);
-        let before = draft.saved.streams.current.get(id).map(|current| current.member_epoch);
-        // An older request may say what was true before the last response.
-        let is_current = request.member_epoch == JOINS || Some(request.member_epoch) == before;
-        let owned = owned(request).filter(|_| is_current);
-        if let Some(next) = reconcile::next(&draft.saved.streams, id, owned.as_ref()) {
-            put(draft, Change::Current(id.clone(), Some(Stored::new(&next))));
-            self.time_revocation(draft, id);
-        }
+        let tells = self.reconcile(draft, id, connection, request);
         let has_written = draft.turn.records.len() > drafted;
         self.endpoints.take_if(|_| has_written);
         if request.shutdown_application {
@@ -259,8 +279,7 @@ impl StreamsGroup {
             ..Default::default()
         };
         let current = &draft.saved.streams.current[id];
-        let lacks = |owned: Part| owned != assigned(current);
-        if has_written || !is_current || request.member_epoch == JOINS || owned.is_some_and(lacks) {
+        if has_written || tells {
             response.active_tasks = Some(tasks::without_epochs(&current.active_tasks));
             response.standby_tasks = Some(tasks::without_epochs(&current.standby_tasks));
             response.warmup_tasks = Some(Vec::new());
@@ -275,6 +294,35 @@ impl StreamsGroup {
         let is_news =
             response.active_tasks.is_some() || response.partitions_by_user_endpoint.is_some();
         Beat { response, is_news }
+    }
+
+    /// Takes a member a step towards its target. Returns whether it may not know its assignment.
+    fn reconcile(
+        &mut self,
+        draft: &mut Draft<'_, '_>,
+        id: &Str,
+        connection: Connection,
+        request: &Request,
+    ) -> bool {
+        let (saved, owned) = (&draft.saved.streams, owned(request));
+        let arrival = self.live.channel(id).expect("a member").arrive(connection, owned.is_some());
+        let before = saved.current.get(id).map(|current| current.member_epoch);
+        let has_missed = request.member_epoch != JOINS && Some(request.member_epoch) != before;
+        let waits = |next: &Current| arrival.may_lack_grant && next.state == reconcile::REVOKING;
+        let next = match has_missed {
+            true => mutant!(G12, None, reconcile::next(saved, id, None)),
+            false => reconcile::next(saved, id, owned.as_ref()).filter(|next| !waits(next)),
+        };
+        if let Some(next) = &next {
+            put(draft, Change::Current(id.clone(), Some(Stored::new(next))));
+            self.time_revocation(draft, id);
+        }
+        let current = &draft.saved.streams.current[id];
+        let is_news = next.is_some() || owned.is_some_and(|owned| owned != assigned(current));
+        if is_news {
+            self.live.channel(id).expect("a member").announce();
+        }
+        is_news || has_missed || arrival.has_reconnected || request.member_epoch == JOINS
     }
 
     /// Stores the updates. Returns whether they affect the assignment.
@@ -294,6 +342,13 @@ impl StreamsGroup {
         if updates.topology.is_some() {
             put(draft, Change::Topology(updates.topology));
             self.looked_at = None;
+            // A stopped member of an older topology epoch gets no target, so it keeps no tasks.
+            let saved = &draft.saved.streams;
+            let is_left = |other: &&Str| *other != id && is_away(saved, other);
+            let stale = saved.members.keys().filter(is_left).filter(|other| saved.is_stale(other));
+            for other in stale.cloned().collect::<Vec<Str>>() {
+                self.forget(draft, &other);
+            }
         }
         if updates.member.is_some() {
             put(draft, Change::Member(id.clone(), updates.member));

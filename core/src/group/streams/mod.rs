@@ -61,7 +61,7 @@ impl StreamsGroup {
                 group.forget(draft, &id);
                 continue;
             }
-            group.live.insert(&id);
+            group.live.load(&id, draft.turn.now.mono);
             group.extend_session(draft, &id);
             group.time_revocation(draft, &id);
         }

@@ -105,9 +105,19 @@ fn taken(saved: &Saved, member: &Str) -> (Tasks, Tasks) {
     (active_elsewhere, in_process)
 }
 
-/// Whether a member runs nothing but what it is assigned.
-pub fn runs_only(owned: &Part, current: &Current) -> bool {
-    let covers = |assigned: Assigned, owned: &Tasks| owned.iter().all(|t| assigned.contains_key(t));
-    covers(tasks::each(&current.active_tasks).collect(), &owned.active)
-        && covers(tasks::each(&current.standby_tasks).collect(), &owned.standby)
+/// What a member is assigned, or has yet to revoke.
+pub fn held(current: &Current) -> Part {
+    let all = |ids: [&Vec<_>; 2]| -> Tasks {
+        ids.into_iter().flat_map(|ids| tasks::each(ids)).map(|(task, _)| task).collect()
+    };
+    Part {
+        active: all([&current.active_tasks, &current.active_tasks_pending_revocation]),
+        standby: all([&current.standby_tasks, &current.standby_tasks_pending_revocation]),
+    }
+}
+
+/// Whether `all` has each task of `some`, in the same role.
+pub fn covers(all: &Part, some: &Part) -> bool {
+    some.active.iter().all(|task| all.active.contains(task))
+        && some.standby.iter().all(|task| all.standby.contains(task))
 }

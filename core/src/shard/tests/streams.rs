@@ -134,3 +134,32 @@ fn a_topology_that_cannot_run_is_refused_and_creates_no_group() {
     first.0.member_epoch = -1;
     assert_eq!((first.beat(rig).error_code, changed.beat(rig).error_code), (0, 0));
 }
+
+#[test]
+fn stopped_static_members_return_with_another_topology() {
+    for topology_epoch in [0, 1] {
+        let rig = &mut coordinating(&SETTINGS);
+        ["in", "other"].into_iter().for_each(|topic| rig.create(topic, &[]));
+        let instance = |name: &str, source: &str| {
+            let mut request = join_request(GROUP, &format!("{name}-{source}"), name, source, None);
+            request.instance_id = Some(name.into());
+            Member(request)
+        };
+        let [mut old, mut new] = ["in", "other"].map(|s| ["a", "b"].map(|name| instance(name, s)));
+        for member in &mut new {
+            member.0.topology.as_mut().expect("a join").epoch = topology_epoch;
+        }
+        old.iter_mut().for_each(|member| assert_eq!(member.beat(rig).error_code, 0));
+        old[1].0.member_epoch = -2;
+        old[1].beat(rig);
+        assert_eq!(new[1].beat(rig).error_code, 42, "one member still runs");
+        old[0].0.member_epoch = -2;
+        old[0].beat(rig);
+        assert_eq!(new[1].beat(rig).error_code, 0);
+        assert_eq!(new[1].tasks().0, topology_epoch as usize, "a stale member keeps no task");
+        for index in [0, 1, 0, 1] {
+            assert_eq!(new[index].beat(rig).error_code, 0);
+        }
+        assert_eq!(new[0].tasks().0 + new[1].tasks().0, 1);
+    }
+}

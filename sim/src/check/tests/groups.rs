@@ -50,3 +50,32 @@ fn a_commit_of_a_generation_that_is_over_is_seen_and_so_is_a_second_owner() {
     let late = groups.commit(part, 5, 21);
     assert!(groups.committed(part, late, 1, 30).is_err());
 }
+
+/// Client 1 sends heartbeats in epoch 5. After its first, client 2 is told `other`.
+fn converges(beats: u64, other: i32, is_uninformed: bool) -> Vec<&'static str> {
+    use crate::ledger::members::Heartbeat;
+    failing(|ledger, _| {
+        let first = Heartbeat {
+            group: 0,
+            client: 1,
+            within: (1, 2),
+            epoch: 5,
+            is_idle: false,
+            is_uninformed,
+        };
+        let idle = |n| Heartbeat { within: (10 * n, 10 * n + 1), is_idle: true, ..first };
+        let all = &mut ledger.groups.members.heartbeats;
+        all.extend([first, Heartbeat { client: 2, within: (3, 4), epoch: other, ..first }]);
+        all.extend((1..=beats).map(idle));
+    })
+}
+
+#[test]
+fn a_member_that_stays_behind_its_group_is_seen() {
+    assert!(converges(9, 5, false).is_empty());
+    assert!(converges(2, 6, true).is_empty());
+    assert_eq!(converges(3, 6, false), ["groups_converge"]);
+    assert_eq!(converges(3, 5, true), ["groups_converge"]);
+    let overdue = failing(|ledger, _| ledger.groups.members.overdue = Some((0, 1, 9)));
+    assert_eq!(overdue, ["groups_converge"]);
+}

@@ -34,7 +34,10 @@ impl Member {
         if self.is_static && self.id.is_empty() {
             self.claim = (self.claims(ctx).send(), true);
         }
-        let version = *ctx.chance.pick(if self.is_static { &[5, 7, 9] } else { &[0, 3, 4, 9] });
+        self.waits_since.get_or_insert(ctx.now);
+        // Before version 4, a lost response leaves a member whose ID no client knows.
+        let is_recent = self.is_static || self.settles.is_some();
+        let version = *ctx.chance.pick(if is_recent { &[5, 7, 9] } else { &[0, 3, 4, 9] });
         let protocol = JoinGroupRequestProtocol {
             name: Str::of("deal"),
             metadata: self.protocol.subscription(ctx.topic_name()),

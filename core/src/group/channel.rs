@@ -1,0 +1,89 @@
+//! The connections that a member's heartbeats arrive on, which reveal delayed requests and lost
+//! responses.
+//!
+//! An epoch does not: partitions are granted and revoked within one. But a client has one heartbeat
+//! in flight, and gives it up only together with its connection. So a heartbeat on an older
+//! connection than the member's last was given up, and one on another connection may follow a lost
+//! response.
+
+use super::Refusal;
+use super::consumer::Refused;
+use crate::base::ConnId;
+use sordini_log::Mono;
+use sordini_mutant::mutant;
+
+/// How often in a row a revocation waits because the member may not know what it was granted.
+/// Without a limit, it would wait forever for a client that has a connection for each request.
+const REPEATS_MAX: u8 = 5;
+
+/// A client's connection.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Connection {
+    /// Its ID, which says nothing about its age.
+    pub id: ConnId,
+    /// When this node accepted it.
+    pub accepted: Mono,
+}
+
+/// What is known of one member's connections.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Channel {
+    /// That of its last heartbeat.
+    last: Option<ConnId>,
+    /// When the newest one was accepted.
+    newest: Mono,
+    /// When the member was read from the log. Which of the connections before then it used last is
+    /// unknown.
+    loaded: Mono,
+    /// Older ones on which a heartbeat was refused, latest first.
+    refused: [Option<ConnId>; 4],
+    /// How many more revocations may wait; 0 once the member knows its assignment.
+    repeats: u8,
+}
+
+/// How a heartbeat has arrived.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Arrival {
+    /// The last response may have been lost.
+    pub has_reconnected: bool,
+    /// Besides, it had an assignment, and this heartbeat does not say what the member owns. Nothing
+    /// may be revoked yet: a member does not acknowledge the revocation of what it never received.
+    pub may_lack_grant: bool,
+}
+
+impl Channel {
+    /// The channel of a member that was read from the log.
+    pub fn loaded(now: Mono) -> Channel {
+        Channel { loaded: now, repeats: REPEATS_MAX, ..Channel::default() }
+    }
+
+    /// Refuses a heartbeat that may be older than one that was served. `releases` says whether it
+    /// would free a partition or task. A client that does use this connection retries, and only
+    /// such a client sends a second heartbeat on it.
+    pub fn check(&mut self, connection: Connection, releases: bool) -> Result<(), Refused> {
+        let loaded = mutant!(G19, if releases { self.loaded } else { Mono(0) }, Mono(0));
+        let is_old = mutant!(G13, connection.accepted < self.newest.max(loaded), false);
+        let id = Some(connection.id);
+        if !is_old || id == self.last || self.refused.contains(&id) {
+            return Ok(());
+        }
+        self.refused.rotate_right(1);
+        self.refused[0] = id;
+        let why = "The heartbeat came on an old connection, so it may be outdated. Send it again.";
+        Err(Refused::new(Refusal::NotAvailable, why.into()))
+    }
+
+    /// A heartbeat is served. `reports` says whether it has what the member owns.
+    pub fn arrive(&mut self, connection: Connection, reports: bool) -> Arrival {
+        let has_reconnected = self.last.replace(connection.id) != Some(connection.id);
+        self.newest = self.newest.max(connection.accepted);
+        let may_lack_grant = has_reconnected && !reports && self.repeats > 0;
+        self.repeats = if may_lack_grant { self.repeats - 1 } else { 0 };
+        Arrival { has_reconnected, may_lack_grant }
+    }
+
+    /// The response has an assignment that the member does not know yet.
+    pub fn announce(&mut self) {
+        self.repeats = REPEATS_MAX;
+    }
+}
