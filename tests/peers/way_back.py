@@ -1,0 +1,287 @@
+#!/usr/bin/env python3
+"""Moves groups with every kind of history to a real Kafka, as docs/moving.md describes.
+
+It also compares the partition counts that both give to the internal topics of streams groups.
+Needs Java 17, and Maven for the first run.
+"""
+
+import argparse
+import json
+import os
+import shutil
+import struct
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from brokers import HERE, Broker, Kafka, Sordini, fetch_kafka
+
+sys.path.append(str(HERE.parent / "data" / "formats"))
+from raw import Cluster, Reader, blob, i32, structs, subtopology, text, until
+
+SETTINGS = [
+    "offsets.topic.num.partitions=2",
+    "transaction.state.log.num.partitions=1",
+    "group.initial.rebalance.delay.ms=0",
+]
+KAFKA_SETTINGS = [
+    "transaction.state.log.replication.factor=1",
+    "transaction.state.log.min.isr=1",
+    "share.coordinator.state.topic.num.partitions=1",
+    "share.coordinator.state.topic.replication.factor=1",
+    "share.coordinator.state.topic.min.isr=1",
+]
+TYPES = ["classic", "consumer", "share", "streams"]
+# Every group that survives is at this offset of `jobs`.
+POSITION = 3
+ODD_ID = "-it's $(odd)"
+
+
+class Client(Cluster):
+    """The requests of a history, and the commands of this build."""
+
+    def __init__(self, program: Path, broker: Broker) -> None:
+        super().__init__([broker.address])
+        self.program, self.address = program, broker.address
+
+    def run(self, command: str, *words: str, stdin: str = "") -> str:
+        line = [str(self.program), *command.split(), "--broker", self.address, *words]
+        done = subprocess.run(line, input=stdin, text=True, capture_output=True)
+        assert done.returncode == 0, f"{line}: {done.stderr}"
+        return done.stdout
+
+    def json(self, command: str, *words: str) -> Any:  # noqa: ANN401
+        return json.loads(self.run(f"{command} --json", *words))
+
+    def groups(self) -> dict[str, str]:
+        return {group["name"]: group["type"].lower() for group in self.json("group list")}
+
+    def position(self, group: str) -> int | None:
+        rows = self.json("group describe", "--", group)[0]["partitions"]
+        return rows[0].get("committed", rows[0].get("start")) if rows else None
+
+    def commit(self, group: str, topic: str, producer: tuple[str, bytes] | None = None) -> None:
+        """With a leader epoch that the new Kafka has not reached."""
+
+        def code(response: Reader) -> int:
+            response.get("iB"), response.text()
+            return response.get("Bih")
+
+        partition = struct.pack(">iqi", 0, POSITION, 9) + text("")
+        rest = i32(-1) + text("") + b"\0" + structs([text(topic) + structs([partition])])
+        if producer is None:
+            self.call(8, 8, text(group) + rest, code)
+            return
+        name, id_and_epoch = producer
+        self.call(25, 3, text(name) + id_and_epoch + text(group))
+        self.call(28, 3, text(name) + text(group) + id_and_epoch + rest, code)
+
+    def producer(self, name: str) -> tuple[str, bytes]:
+        self.find_coordinator(name, 1)
+        return name, self.call(22, 2, text(name) + i32(900_000)).take(10)
+
+    def end_transaction(self, producer: tuple[str, bytes], commits: bool) -> None:
+        self.call(26, 3, text(producer[0]) + producer[1] + bytes([commits]))
+
+    def start_at_position(self, kind: str, group: str, topic: str = "jobs") -> None:
+        if kind == "share":
+            options = [f"--topic={topic}", f"--to={POSITION}", "--execute"]
+            self.run("group reset --share", *options, "--", group)
+        else:
+            self.commit(group, topic)
+
+    def heartbeat_as(self, kind: str, group: str, epoch: int, topic: str = "jobs") -> None:
+        """The member of that type joins with the epoch 0, and leaves with -1."""
+        if kind == "consumer":
+            self.consumer_heartbeat(group, kind, epoch, topic)
+        elif kind == "share":
+            self.share_heartbeat(group, kind, epoch, topic)
+        elif kind == "streams":
+            self.streams_heartbeat(group, kind, epoch, [subtopology("0", [topic])])
+        elif epoch < 0:
+            self.call(13, 4, text(group) + structs([text("") + text(kind)]))
+        else:
+            topics = struct.pack(">hih", 0, 1, len(topic)) + topic.encode()
+            protocols = structs([text("range") + blob(topics + i32(-1))])
+            head = text(group) + i32(600_000, 60_000) + text("") + text(kind)
+            joined = self.call(11, 6, head + text("consumer") + protocols)
+            generation, _, _, member = joined.get("i"), joined.text(), joined.text(), joined.text()
+            assignments = structs([text(member) + blob(topics + i32(1, 0, -1))])
+            self.call(
+                14, 4, text(group) + i32(generation) + text(member) + text(kind) + assignments
+            )
+
+
+def write_history(client: Client) -> tuple[dict[str, str], tuple[str, bytes]]:
+    """Returns the types of the groups that survive, and the producer of an open transaction."""
+    client.find_coordinator("any")
+    for topic in ["jobs", "brief"]:
+        client.run(f"topic create {topic}")
+        client.run(f"produce {topic}", stdin="0\n1\n2\n3\n4\n")
+    survivors = {}
+    for kind in TYPES:
+        for fate in ["active", "empty", "deleted", "expired"]:
+            group, topic = f"{kind}-{fate}", "brief" if fate == "expired" else "jobs"
+            client.start_at_position(kind, group, topic)
+            for epoch in [0] if fate == "active" else [0, -1]:
+                client.heartbeat_as(kind, group, epoch, topic)
+        client.run(f"group delete {kind}-deleted")
+        survivors |= {f"{kind}-active": kind, f"{kind}-empty": kind}
+    client.run("topic delete brief")
+    until("the expiry", lambda: client.groups() == survivors)
+
+    for group, steps, kind in [
+        ("downgraded", [("classic", 0), ("consumer", 0), ("consumer", -1)], "classic"),
+        ("converted", [("streams", 0), ("streams", -1), ("consumer", 0)], "consumer"),
+    ]:
+        client.commit(group, "jobs")
+        for protocol, epoch in steps:
+            client.heartbeat_as(protocol, group, epoch)
+        survivors[group] = kind
+
+    client.commit("reused", "jobs")
+    client.run("group delete reused")
+    producer = client.producer("teller")
+    client.commit("aborted", "jobs", producer)
+    client.end_transaction(producer, commits=False)
+    # This waits for the abort.
+    producer = client.producer("teller")
+    for group in ["reused", "aborted", ODD_ID]:
+        client.start_at_position("share", group)
+        survivors[group] = "share"
+    client.commit("pending", "jobs", producer)
+    return survivors | {"pending": "classic"}, producer
+
+
+def copy_segments(sources: list[Path], logs: Path) -> None:
+    """The shell script of docs/moving.md."""
+    for file in [*logs.glob(".kafka_cleanshutdown"), *logs.glob("*-checkpoint")]:
+        file.unlink()
+    for log in (log for source in sources for log in source.glob("*-[0-9]*/")):
+        if log.name == "__cluster_metadata-0":
+            continue
+        for file in (logs / log.name).iterdir():
+            if file.name != "partition.metadata":
+                file.unlink()
+        for file in log.glob("*.log"):
+            shutil.copy(file, logs / log.name / f"{file.name[:20]}.log")
+
+
+def internal_counts(client: Client) -> dict[str, int]:
+    """Has the topics of chains created, whose counts depend on the order of the subtopologies."""
+    client.find_coordinator("any")
+    client.run("topic create clicks --partitions 4")
+    client.run("topic create users --partitions 2")
+    counts = {}
+    for size in [2, 10, 11, 21, 30]:
+        app = f"chain{size}"
+        topology = [subtopology("0", ["clicks"], writes=[f"{app}-0"])]
+        # The others only pass the count on, through one topic each.
+        for n in range(1, size + 1):
+            sources, reads = ["users"] * (n == size), [f"{app}-{n - 1}"]
+            topology.append(subtopology(str(n), sources, reads, [f"{app}-{n}"]))
+        topology.append(subtopology(str(size + 1), [], [f"{app}-{size}"], [], [f"{app}-counts"]))
+        client.streams_heartbeat(app, "a", 0, topology)
+        name = f"{app}-counts"
+        until(name, lambda name=name: name in client.run("topic list"))
+        counts[name] = len(client.json("topic describe", name)["partitions"])
+    return counts
+
+
+@contextmanager
+def running(program: Path, broker: Broker) -> Iterator[Client]:
+    try:
+        broker.start()
+        yield Client(program, broker)
+    finally:
+        broker.stop()
+
+
+def move(program: Path, writer: Path, kafka: Kafka, work: Path, exports: bool) -> None:
+    """`writer` writes the history, this build opens it, and Kafka goes on with it."""
+    work.mkdir()
+    settings = [*SETTINGS, "offsets.retention.check.interval.ms=200"]
+    sordini = Sordini("Sordini", work / "data", kafka.port + 2, str(writer), settings)
+    with running(program, sordini) as client:
+        survivors, producer = write_history(client)
+    sordini.program = str(program)
+    with running(program, sordini) as client:
+        assert client.position("consumer-empty") == POSITION
+    groups = work / "groups"
+    if exports:
+        subprocess.run([program, "export-groups", sordini.data, "--output", groups], check=True)
+    copy_segments([sordini.data, groups], kafka.data / "logs")
+
+    with running(program, kafka) as client:
+        client.end_transaction(producer, commits=True)
+        until("the committed transaction", lambda: client.position("pending") == POSITION)
+        found = client.groups()
+        assert found == survivors, f"Kafka has {found}, expected {survivors}"
+        if exports:
+            script = ["sh", groups / "reset-share-groups.sh", "--broker", kafka.address]
+            path = f"{program.parent}:{os.environ['PATH']}"
+            subprocess.run(script, env=os.environ | {"PATH": path}, check=True, capture_output=True)
+        for group, kind in survivors.items():
+            if exports or kind != "share":
+                assert client.position(group) == POSITION, group
+        if exports:
+            assert client.run("consume jobs --share share-active --count 2") == "3\n4\n"
+            assert java_consumer(kafka, "consumer-active") == f"{POSITION}\n"
+            client.heartbeat_as("streams", "streams-active", 0)
+            client.heartbeat_as("classic", "classic-active", 0)
+    print(f"Kafka has the {len(survivors)} groups of {work.name}", flush=True)
+
+
+def java_consumer(kafka: Kafka, group: str) -> str:
+    """The first record of `jobs` that Kafka's own client gets. It fetches offsets by topic ID."""
+    options = ["--bootstrap-server", kafka.address, "--topic", "jobs", "--group", group]
+    options += ["--from-beginning", "--max-messages", "1", "--timeout-ms", "60000"]
+    options += ["--command-property", "group.protocol=consumer"]
+    command = kafka.java("256m", "org.apache.kafka.tools.consumer.ConsoleConsumer", *options)
+    return subprocess.run(command, check=True, text=True, capture_output=True).stdout
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--program", type=Path, required=True, help="a binary named sordini")
+    parser.add_argument("--previous", type=Path, help="also move a directory of this release")
+    parser.add_argument("--jars", type=Path, default=HERE.parents[1] / "target/peers/kafka-jars")
+    parser.add_argument("--port", type=int, default=19400, help="the first of three ports")
+    args = parser.parse_args()
+    program, work = args.program.resolve(), Path(tempfile.mkdtemp(prefix="way-back-"))
+    print(f"directories and logs are in {work}, and stay there after a failure", flush=True)
+    fetch_kafka(args.jars)
+
+    sordini = Sordini("Sordini", work / "counts", args.port + 2, str(program), SETTINGS)
+    with running(program, sordini) as client:
+        ours = internal_counts(client)
+    kafka = Kafka("Kafka", work / "kafka", args.port, args.jars, SETTINGS + KAFKA_SETTINGS)
+    kafka.prepare()
+    with running(program, kafka) as client:
+        client.run("topic create jobs")
+        client.find_coordinator("any")
+        client.producer("any")
+    empty = shutil.copytree(kafka.data, work / "empty")
+
+    # A plain copy must load too, but has no share offsets, and offsets with the old topic IDs.
+    moves = {"a-copy": (program, False), "an-export": (program, True)}
+    if args.previous:
+        moves["the-previous-release"] = (args.previous.resolve(), True)
+    for name, (writer, exports) in moves.items():
+        shutil.rmtree(kafka.data)
+        shutil.copytree(empty, kafka.data)
+        move(program, writer, kafka, work / name, exports)
+
+    with running(program, kafka) as client:
+        theirs = internal_counts(client)
+    assert ours == theirs, f"Kafka's partition counts are {theirs}, and ours {ours}"
+    print(f"streams groups get Kafka's partition counts: {ours}")
+    shutil.rmtree(work)
+
+
+if __name__ == "__main__":
+    main()
