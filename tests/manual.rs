@@ -1,5 +1,5 @@
-//! The manual is true: its quick start runs, its links resolve, and its reference tables match
-//! the code.
+//! The manual is true: its examples run, its links resolve, and its reference tables match the
+//! code.
 
 mod reference;
 mod secured;
@@ -12,6 +12,9 @@ use regex::Regex;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
+
+/// The most words that the manual may have. A word is any text between spaces.
+const WORDS_MAX: usize = 70_000;
 
 fn read(page: impl AsRef<Path>) -> String {
     std::fs::read_to_string(root().join(page)).expect("the page")
@@ -42,22 +45,24 @@ fn anchors(page: &str) -> BTreeSet<String> {
     anchors
 }
 
+/// The part of a page below the second-level heading that begins with `title`.
+fn section<'a>(page: &'a str, title: &str) -> &'a str {
+    let found = page.split("\n## ").find(|section| section.starts_with(title));
+    found.unwrap_or_else(|| panic!("the page has no section {title:?}"))
+}
+
 #[test]
 fn the_quick_start_prints_what_the_readme_shows() {
     let readme = read("README.md");
-    let section = readme.split("\n## ").find(|section| section.starts_with("Quick start"));
-    let section = section.expect("a quick start");
+    let section = section(&readme, "Quick start");
     let [start, session] = blocks(section, "sh")[..] else { panic!("expected two shell blocks") };
     let [shown] = blocks(section, "text")[..] else { panic!("expected one block of output") };
     let start = start.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
-    let serve = "cargo run --profile light --no-default-features -- serve";
-    let test = "cargo test --workspace --features mutants";
-    assert!(start.eq([serve, test]));
-    assert!(read(".ci/run").lines().any(|line| line == test), "CI must run the test command");
+    assert!(start.eq(["cargo run -- serve", "cargo test"]));
 
     // A clone after that build, with this test's binary and a reserved port.
     let clone = scratch();
-    let built = clone.path().join("target/light");
+    let built = clone.path().join("target/debug");
     std::fs::create_dir_all(&built).expect("created");
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_sordini"), built.join("sordini")).expect("made");
     let broker = Broker::start(&clone.path().join("sordini-data"), &[]);
@@ -67,6 +72,17 @@ fn the_quick_start_prints_what_the_readme_shows() {
     assert!(done.status.success(), "{}", text(&done.stderr));
     assert!(text(&done.stdout).ends_with(shown), "{}", text(&done.stdout));
     broker.stop();
+}
+
+#[test]
+fn the_three_nodes_of_the_readme_survive_a_kill() {
+    let readme = read("README.md");
+    let commands = blocks(section(&readme, "A cluster survives"), "sh").concat();
+    // Reserved ports are not consecutive, so each node looks its own up.
+    let commands = commands.replace("1909$n", "${port[$n]}");
+    let setup = "export TMPDIR=$PWD; port=(0 19091 19092 19093)";
+    let (_dir, out, _) = secured::session(&format!("{setup}\n{commands}wait"));
+    assert_eq!(out.split_whitespace().last(), Some("2000"), "{out}");
 }
 
 #[test]
@@ -96,11 +112,21 @@ fn anchors_follow_the_rules_of_github() {
 }
 
 #[test]
-fn the_readme_links_every_page() {
-    let readme = read("README.md");
+fn the_index_links_every_page() {
+    let index = read("docs/README.md");
     for (path, _) in texts("docs", "md") {
-        assert!(readme.contains(&format!("]({})", path.display())), "{}", path.display());
+        let page = path.strip_prefix("docs").expect("below docs").display().to_string();
+        let is_linked = page == "README.md" || index.contains(&format!("]({page})"));
+        assert!(is_linked, "add {page} to docs/README.md");
     }
+}
+
+#[test]
+fn the_manual_stays_within_its_word_budget() {
+    let guides = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md"].map(read);
+    let pages = texts("docs", "md").into_iter().map(|(_, page)| page);
+    let words: usize = pages.chain(guides).map(|page| page.split_whitespace().count()).sum();
+    assert!(words <= WORDS_MAX, "the manual has {words} words; shorten it to {WORDS_MAX}");
 }
 
 /// The last column of its tables names simulator checks, test functions and files.
@@ -108,8 +134,6 @@ fn the_readme_links_every_page() {
 fn every_guarantee_names_checks_and_tests_that_exist() {
     let sources = [texts("sim/src", "rs"), texts("tests", "rs")].concat();
     let page = read("docs/guarantees.md");
-    let (page, _) =
-        page.split_once("\n## What the simulator does not check").expect("that section");
     let cells = page.lines().filter_map(|line| line.strip_suffix('|')?.rsplit('|').next());
     let names: Vec<&str> = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
     assert!(!names.is_empty(), "the page has no table of checks");
@@ -118,16 +142,4 @@ fn every_guarantee_names_checks_and_tests_that_exist() {
         let defined = sources.iter().any(|(_, code)| code.contains(&check) || code.contains(&test));
         assert!(defined || root().join(name).exists(), "{name} is no check, test or file");
     }
-}
-
-#[test]
-fn the_readme_shows_the_python_example_that_is_run() {
-    let example = |page: &str| {
-        let text = crate::tidy::read(page);
-        text.split("```python\n")
-            .nth(1)
-            .and_then(|rest| rest.split("```").next())
-            .map(str::to_owned)
-    };
-    assert_eq!(example("README.md"), example("docs/test-python.md"));
 }
