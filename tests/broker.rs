@@ -81,8 +81,7 @@ impl Broker {
 
     /// Sends a signal, as `-TERM`.
     pub fn signal(&self, which: &str) {
-        let pid = self.pid().to_string();
-        assert!(Command::new("kill").args([which, &pid]).status().expect("kill").success());
+        crate::process::signal(self.pid(), which);
     }
 
     /// SIGTERM, then its exit; panics if it hangs or does not end well.

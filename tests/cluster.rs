@@ -3,8 +3,9 @@
 
 use crate::broker::Broker;
 use crate::certificates::{block, make_certificates};
+use crate::nodes::{Layout, together};
 use crate::ports::reserve;
-use crate::process::{spawn, until};
+use crate::process::{signal, spawn, until};
 use crate::shell::{sordini, text};
 use crate::wire::Wire;
 use serde_json::Value;
@@ -39,21 +40,9 @@ pub fn client(args: &[&str], input: &str) -> String {
 #[test]
 fn three_nodes_lose_nothing_whichever_is_killed() {
     let scratch = tempfile::tempdir().expect("a scratch directory");
-    let ports: [u16; 6] = free_ports();
-    let peers: Vec<String> =
-        (1..=3).map(|node| format!("{node}@127.0.0.1:{}", ports[node - 1])).collect();
-    let listen: Vec<String> = ports[3..].iter().map(|port| format!("127.0.0.1:{port}")).collect();
-    let (peers, brokers) = (peers.join(","), listen.join(","));
-    let start = |node: usize| {
-        let (number, data) = (node.to_string(), scratch.path().join(node.to_string()));
-        let args = ["--node", &number, "--peers", &peers];
-        Broker::start_at(&listen[node - 1], &data, &args)
-    };
-    // Each waits for the others before it says that it is there.
-    let mut nodes: Vec<Option<Broker>> = thread::scope(|scope| {
-        let all: Vec<_> = (1..=3).map(|node| scope.spawn(move || start(node))).collect();
-        all.into_iter().map(|one| Some(one.join().expect("it starts"))).collect()
-    });
+    let layout = Layout::new(3);
+    let (brokers, start) = (layout.brokers(), |id| layout.start(id, scratch.path(), &[]));
+    let mut nodes = together([1, 2, 3], start).map(Some);
     let broker = ["--broker", &brokers];
     let create = ["topic", "create", "orders", "--partitions", "3", "--replicas", "3"];
     client(&[&create[..], &broker].concat(), "");
@@ -82,8 +71,7 @@ fn three_nodes_lose_nothing_whichever_is_killed() {
     read.sort_unstable();
     read.dedup();
     assert_eq!(read, written, "each line is there");
-    let interrupt = Command::new("kill").args(["-INT", &watch.id().to_string()]).status();
-    assert!(interrupt.expect("kill").success(), "it still watches");
+    signal(watch.id(), "-INT");
     let watched = watch.wait_with_output().expect("it ends");
     let watched = text(&watched.stdout);
     assert!(watched.contains("all stored once and in order"), "{watched}");
@@ -111,16 +99,10 @@ pub fn wait_until_whole(brokers: &str) {
 #[test]
 fn a_lone_broker_becomes_a_cluster_that_can_lose_a_disk() {
     let scratch = tempfile::tempdir().expect("a scratch directory");
-    let ports: [u16; 6] = free_ports();
-    let peers = |node: usize| format!("{node}@127.0.0.1:{}", ports[node - 1]);
-    let peers = [1, 2, 3].map(peers).join(",");
-    let listen: Vec<String> = ports[3..].iter().map(|port| format!("127.0.0.1:{port}")).collect();
-    let brokers = listen.join(",");
+    let layout = Layout::new(3);
+    let (brokers, start) = (layout.brokers(), |id| layout.start(id, scratch.path(), &[]));
+    let listen = [1, 2, 3].map(|id| layout.listen(id));
     let data = |node: usize| scratch.path().join(node.to_string());
-    let start = |node: usize| {
-        let args = ["--node", &node.to_string(), "--peers", &peers];
-        Broker::start_at(&listen[node - 1], &data(node), &args)
-    };
     let lone = Broker::start_at(&listen[0], &data(1), &["--node", "1"]);
     client(&["topic", "create", "orders", "--broker", &listen[0]], "");
     client(&["produce", "orders", "--broker", &listen[0]], "one\ntwo\n");
@@ -129,10 +111,7 @@ fn a_lone_broker_becomes_a_cluster_that_can_lose_a_disk() {
     assert_eq!(first, "one\n");
     lone.stop();
 
-    let mut nodes: Vec<Option<Broker>> = thread::scope(|scope| {
-        let all: Vec<_> = (1..=3).map(|node| scope.spawn(move || start(node))).collect();
-        all.into_iter().map(|one| Some(one.join().expect("it starts"))).collect()
-    });
+    let mut nodes = together([1, 2, 3], start).map(Some);
     wait_until_whole(&brokers);
     let partition = ReassignablePartition { replicas: Some(vec![2, 3, 1]), ..Default::default() };
     let name = Str::from("orders");
@@ -185,14 +164,11 @@ fn nodes_know_each_other_by_certificates_and_let_in_nobody_else() {
     let peers = format!("1@localhost:{},2@127.0.0.1:{}", ports[0], ports[1]);
     let keystore = format!("ssl.keystore.location={}", dir.join("broker.pem").display());
     let truststore = format!("ssl.truststore.location={}", dir.join("authority.pem").display());
-    let start = |node: &str| {
-        let args = ["--node", node, "--peers", &peers, "--set", &keystore, "--set", &truststore];
+    let [one, two] = together([1, 2], |id| {
+        let node = id.to_string();
+        let args = ["--node", &node, "--peers", &peers, "--set", &keystore, "--set", &truststore];
         let args = [&args[..], &["--set", "security.inter.broker.protocol=SSL"]].concat();
-        Broker::start(&dir.join(node), &args)
-    };
-    let (one, two) = thread::scope(|scope| {
-        let one = scope.spawn(|| start("1"));
-        (start("2"), one.join().expect("it starts"))
+        Broker::start(&dir.join(&node), &args)
     });
     let [one_at, two_at] = [&one, &two].map(|node| node.addr.to_string());
     client(&["topic", "create", "orders", "--replicas", "2", "--broker", &one_at], "");

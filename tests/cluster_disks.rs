@@ -2,7 +2,8 @@
 //! as its topic wants.
 
 use crate::broker::Broker;
-use crate::cluster::{PROGRAM, client, free_ports, wait_until_whole};
+use crate::cluster::{PROGRAM, client, wait_until_whole};
+use crate::nodes::{Layout, together};
 use crate::process::{serve, until};
 use serde_json::Value;
 use std::fs;
@@ -17,30 +18,14 @@ pub fn three(
     dir: &Path,
     more: &[&str],
 ) -> (Vec<Option<Broker>>, Vec<String>, impl Fn(usize) -> Broker) {
-    let ports: [u16; 6] = free_ports();
-    let peers = [1, 2, 3].map(|node: usize| format!("{node}@127.0.0.1:{}", ports[node - 1]));
-    let peers = peers.join(",");
-    let listen: Vec<String> = ports[3..].iter().map(|port| format!("127.0.0.1:{port}")).collect();
-    let (dir, at) = (dir.to_owned(), listen.clone());
+    let (layout, dir) = (Layout::new(3), dir.to_owned());
+    let listen = (1..=3).map(|id| layout.listen(id)).collect();
     let more: Vec<String> = more.iter().map(|arg| arg.to_string()).collect();
-    let start = move |node: usize| {
-        let (number, data) = (node.to_string(), dir.join(node.to_string()));
-        let mut args = vec!["--node", &number, "--peers", &peers];
-        let more: Vec<String> = more.iter().map(|arg| arg.replace("NODE", &number)).collect();
-        args.extend(more.iter().map(String::as_str));
-        Broker::start_at(&at[node - 1], &data, &args)
+    let start = move |id: usize| {
+        let more = Vec::from_iter(more.iter().map(|arg| arg.replace("NODE", &id.to_string())));
+        layout.start(id, &dir, &Vec::from_iter(more.iter().map(String::as_str)))
     };
-    let nodes = thread::scope(|scope| {
-        let all: Vec<_> = (1..=3)
-            .map(|node| {
-                scope.spawn({
-                    let start = &start;
-                    move || start(node)
-                })
-            })
-            .collect();
-        all.into_iter().map(|one| Some(one.join().expect("it starts"))).collect()
-    });
+    let nodes = together([1, 2, 3], &start).map(Some).into();
     (nodes, listen, start)
 }
 
@@ -99,8 +84,7 @@ fn laptop(args: &[&str]) -> (Child, String, PathBuf) {
 }
 
 fn end(mut child: Child) {
-    let pid = child.id().to_string();
-    assert!(Command::new("kill").args(["-TERM", &pid]).status().expect("kill").success());
+    crate::process::signal(child.id(), "-TERM");
     assert!(child.wait().expect("it ends").success());
 }
 

@@ -338,11 +338,8 @@ fn a_bench_that_is_interrupted_takes_its_topics_with_it() {
             .stderr(Stdio::null())
             .spawn()
             .expect("the program starts");
-        while !shell.ok("topic list").contains("bench-") {
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        let pid = child.id().to_string();
-        assert!(Command::new("kill").args([signal, &pid]).status().expect("kill").success());
+        crate::process::until("its topic", || shell.ok("topic list").contains("bench-"));
+        crate::process::signal(child.id(), signal);
         assert_eq!(child.wait().expect("it ends").code(), Some(code));
         assert_eq!(shell.ok("topic list"), "", "{load}");
     }

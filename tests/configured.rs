@@ -69,8 +69,7 @@ impl Node {
 
     /// SIGTERM, and its successful exit.
     pub fn stop(mut self) {
-        let pid = self.child.id().to_string();
-        assert!(Command::new("kill").args(["-TERM", &pid]).status().expect("kill").success());
+        crate::process::signal(self.child.id(), "-TERM");
         until("the exit", || self.child.try_wait().expect("seen").is_some());
         assert!(self.child.wait().expect("it has ended").success(), "{}", self.log());
     }

@@ -4,7 +4,7 @@ use crate::broker::Broker;
 use crate::cluster::{PROGRAM, client};
 use crate::metrics::page;
 use crate::ports::reserve;
-use crate::process::until;
+use crate::process::{skip, until};
 use crate::shell::{scratch, text};
 use std::fs;
 use std::path::Path;
@@ -121,7 +121,7 @@ fn a_topic_is_recreated_in_a_directory_that_cannot_be_renamed() {
     let probe =
         Command::new("unshare").args(["-m", "sh", "-c", mount]).arg(&dir).arg("true").output();
     if !probe.is_ok_and(|output| output.status.success()) {
-        return eprintln!("skipped: this needs root and unshare");
+        return skip("this needs root and unshare");
     }
     shell.args(["-m", "sh", "-c", mount]).arg(&dir).arg(PROGRAM);
     let broker = Broker::start_by(shell, &reserve().to_string(), data.path(), &[]);
@@ -152,7 +152,7 @@ fn topics_that_differ_only_in_case_get_directories_that_differ_in_more() {
 #[test]
 fn log_lines_are_dropped_if_standard_error_is_unwritable() {
     if !Path::new("/dev/full").exists() {
-        return eprintln!("skipped: there is no /dev/full");
+        return skip("there is no /dev/full");
     }
     let (data, mut shell) = (scratch(), Command::new("sh"));
     shell.args(["-c", "exec \"$0\" \"$@\" 2>/dev/full", PROGRAM]);
@@ -169,7 +169,7 @@ fn a_volume_without_inodes_is_reported_and_its_growth_is_followed() {
     let mut probe = Command::new("unshare");
     probe.args(["-m", "sh", "-c", mount]).arg(data.path()).args(["nsenter", "--version"]);
     if !probe.output().is_ok_and(|output| output.status.success()) {
-        return eprintln!("skipped: this needs root, unshare and nsenter");
+        return skip("this needs root, unshare and nsenter");
     }
     let (logs, mount) = (scratch(), format!("{mount} 2>\"$LOG\""));
     let log = logs.path().join("log");

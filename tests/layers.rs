@@ -1,7 +1,6 @@
 //! The layer rule of `core/src`: a module imports only from lower layers.
 
 use crate::tidy::{is_test, shipped, sources};
-use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Lowest first, with whether the modules of a layer may import each other.

@@ -5,7 +5,7 @@ use crate::cluster::{client, free_ports, wait_until_whole};
 use crate::configured::{Node, command, connect};
 use crate::http;
 use crate::ports::reserve;
-use crate::process::until;
+use crate::process::{children, signal, skip, until};
 use crate::shell::{scratch, sordini, text};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use std::io::{ErrorKind, Read, Write};
@@ -66,7 +66,7 @@ fn a_request_for_tls_or_sasl_never_yields_a_plaintext_port_silently() {
 #[test]
 fn wildcards_serve_a_cluster_over_ipv6_and_ipv4_clients() {
     if let Err(error) = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)) {
-        return eprintln!("skipped: no IPv6 here: {error}");
+        return skip(&format!("there is no IPv6 here: {error}"));
     }
     let (dir, clients, peers, pages) =
         (scratch(), free_ports::<3>(), free_ports(), free_ports::<3>());
@@ -153,7 +153,7 @@ fn as_process_1_a_node_that_waits_for_others_ends_on_sigterm() {
     let unshare = ["--user", "--map-root-user", "--pid", "--fork", "--kill-child"];
     let probe = Command::new("unshare").args(unshare).arg("true").output();
     if !probe.is_ok_and(|out| out.status.success()) {
-        return eprintln!("skipped: no PID namespaces here");
+        return skip("there are no PID namespaces here");
     }
     let (dir, own, absent) = (scratch(), reserve(), reserve());
     // The first name is rejected without asking a name server.
@@ -172,8 +172,7 @@ fn as_process_1_a_node_that_waits_for_others_ends_on_sigterm() {
             .spawn()
             .unwrap();
         until(waiting, || std::fs::read_to_string(&log).unwrap().contains(waiting));
-        let children = std::fs::read_to_string(format!("/proc/{0}/task/{0}/children", child.id()));
-        Command::new("kill").args(["-TERM", children.unwrap().trim()]).status().unwrap();
+        signal(children(child.id())[0], "-TERM");
         until("the exit", || child.try_wait().unwrap().is_some());
         assert!(std::fs::read_to_string(&log).unwrap().contains("stopped by a signal"));
     }

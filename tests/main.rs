@@ -1,7 +1,8 @@
 //! What only the whole program can show: its shape, its death and its resurrection.
 //!
-//! One binary, so that the program is linked once. The broker under test is the real one, in a process of
-//! its own. Tests that need third-party clients are in `interop/`.
+//! One binary, so that the program is linked once. The broker under test is the real one, in a
+//! process of its own. `cargo test --test house` runs all of these, and plain `cargo test` the part
+//! that `smoke.rs` names. Tests that need third-party clients are in `interop/`.
 
 mod acls;
 mod answers;
@@ -47,6 +48,7 @@ mod missing_segments;
 mod monitoring;
 mod network_threads;
 mod no_intact_replica;
+mod nodes;
 mod oauth;
 mod package;
 mod ports;

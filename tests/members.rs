@@ -43,8 +43,7 @@ impl Member {
 
     /// Ctrl-C, and its end in order.
     pub fn interrupt(&mut self) {
-        let pid = self.child.id().to_string();
-        assert!(Command::new("kill").args(["-INT", &pid]).status().expect("kill").success());
+        crate::process::signal(self.child.id(), "-INT");
         assert_eq!(self.child.wait().expect("it ends").code(), Some(130));
     }
 }

@@ -2,7 +2,8 @@
 
 use crate::broker::Broker;
 use crate::certificates::{AUTHORIZER, make_certificates, path};
-use crate::cluster::{PROGRAM, free_ports};
+use crate::cluster::PROGRAM;
+use crate::nodes::{Layout, together};
 use crate::ports::reserve;
 use crate::process::{DEADLINE, until};
 use crate::recordings::replays;
@@ -304,13 +305,11 @@ fn a_providers_self_signed_certificate_is_trusted_for_its_host_only() {
 fn keys_rotate_in_a_cluster_with_a_node_down() {
     let dir = scratch();
     let provider = Provider::start(ok(&key_set(1)), None);
-    let peers = (1..).zip(free_ports::<3>()).map(|(node, port)| format!("{node}@127.0.0.1:{port}"));
-    let peers = peers.collect::<Vec<_>>().join(",");
-    let node = |node: &str| {
-        start(&dir.path().join(node), &provider.url(), &["--node", node, "--peers", &peers], &[])
-    };
-    let [down, up @ ..] = thread::scope(|scope| {
-        ["1", "2", "3"].map(|n| scope.spawn(move || node(n))).map(|one| one.join().unwrap())
+    let layout = Layout::new(3);
+    let [down, up @ ..] = together([1, 2, 3], |id| {
+        let args = layout.membership(id);
+        let args = args.each_ref().map(String::as_str);
+        start(&dir.path().join(id.to_string()), &provider.url(), &args, &[])
     });
     until("the first key", || login(&down, 1).is_some());
     login(&down, 1).unwrap().create("t").expect("a topic");

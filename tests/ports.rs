@@ -5,12 +5,13 @@
 //! after a restart. Connections are refused whenever no broker listens. BSD systems
 //! do the same only for a socket that is connected.
 
-use crate::process::USES_LINUX;
+use crate::process::{USES_LINUX, arm_watchdog};
 use socket2::{Domain, Socket, Type};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 /// An address that stays reserved until the test process exits.
 pub fn reserve() -> SocketAddr {
+    arm_watchdog();
     // Reservations add up, and the usual soft limit is only 1024 descriptors.
     sordini_broker::process::raise_open_files_limit();
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");

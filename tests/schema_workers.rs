@@ -2,11 +2,12 @@
 
 use crate::broker::Broker;
 use crate::certificates::{AUTHORIZER, path};
-use crate::cluster::{PROGRAM, client, free_ports};
+use crate::cluster::{PROGRAM, client};
 use crate::http;
+use crate::nodes::{Layout, together};
 use crate::ports::reserve;
-use crate::process::{USES_LINUX, ps, resident_kib, until};
-use crate::shell::{Shell, scratch, text};
+use crate::process::{USES_LINUX, children, resident_kib, state, until};
+use crate::shell::{Shell, scratch};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::io::Write;
@@ -83,14 +84,11 @@ fn doubling_avro() -> Value {
 }
 
 fn has_ended(pid: u32) -> bool {
-    ps("stat", pid).is_none_or(|state| state.starts_with('Z'))
+    state(pid).is_none_or(|state| state == 'Z')
 }
 
 fn workers(broker: &Broker) -> Vec<u32> {
-    let children = Command::new("pgrep").args(["-P", &broker.pid().to_string()]).output();
-    let children = text(&children.expect("pgrep runs").stdout);
-    let pids = children.lines().map(|pid| pid.parse().expect("a process ID"));
-    pids.filter(|pid| !has_ended(*pid)).collect()
+    children(broker.pid()).into_iter().filter(|pid| !has_ended(*pid)).collect()
 }
 
 #[track_caller]
@@ -314,10 +312,10 @@ fn a_worker_is_reused_and_replaced_when_it_dies_or_hangs() {
     register_new(&broker, "C");
     let second = the_worker(&broker);
     signal(second, Signal::STOP);
-    until("the worker to stop", || ps("stat", second).is_some_and(|stat| stat.starts_with('T')));
+    until("the worker to stop", || state(second) == Some('T'));
     assert_exceeds(register(&broker, "D", &avro(&record("D", []))), "time limit");
     for pid in [first, second] {
-        assert_eq!(ps("stat", pid), None, "it was not reaped");
+        assert_eq!(state(pid), None, "it was not reaped");
     }
     register_new(&broker, "D");
 
@@ -371,8 +369,8 @@ fn a_busy_worker_ends_when_its_broker_is_killed() {
     let worker = the_worker(&broker);
     let is_busy = || {
         if !cfg!(target_os = "linux") {
-            // On Linux, `ps` shows only the state of the main thread.
-            return ps("stat", worker).is_some_and(|state| state.starts_with('R'));
+            // On Linux, this is only the state of the main thread.
+            return state(worker) == Some('R');
         }
         let mut threads = fs::read_dir(format!("/proc/{worker}/task")).unwrap();
         threads.any(|thread| {
@@ -412,8 +410,7 @@ fn schemas_are_limited_and_usable_in_a_secured_cluster_with_a_node_down() {
     let login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
                  sasl.jaas.config=Plain required username=\"admin\" password=\"pw\";\n";
     fs::write(&config, login).unwrap();
-    let peers = (1..).zip(free_ports::<3>()).map(|(node, port)| format!("{node}@127.0.0.1:{port}"));
-    let peers = peers.collect::<Vec<_>>().join(",");
+    let layout = Layout::new(3);
     let settings = [
         "listeners=SASL_PLAINTEXT://:0",
         "sasl.enabled.mechanisms=PLAIN",
@@ -421,16 +418,12 @@ fn schemas_are_limited_and_usable_in_a_secured_cluster_with_a_node_down() {
         AUTHORIZER,
         "super.users=User:admin",
     ];
-    let node = |node: &str| {
-        let mut args =
-            [&HTTP[..], &["--node", node, "--peers", &peers, "--topic", "t:1:3"]].concat();
+    let [down, writer, reader] = together([1, 2, 3], |id| {
+        let mut args = [&HTTP[..], &["--topic", "t:1:3"]].concat();
         args.extend(settings.iter().flat_map(|setting| ["--set", setting]));
         let mut command = Command::new(PROGRAM);
         command.env("SORDINI_COMMAND_CONFIG", &config).env("SORDINI_HTTP_TOKEN", "secret");
-        Broker::start_by(command, &reserve().to_string(), &dir.path().join(node), &args)
-    };
-    let [down, writer, reader] = thread::scope(|scope| {
-        ["1", "2", "3"].map(|n| scope.spawn(move || node(n))).map(|one| one.join().unwrap())
+        layout.start_by(command, id, &dir.path().join(id.to_string()), &args)
     });
     register_new(&down, "first");
     down.kill();

@@ -7,8 +7,9 @@ mod round_trip;
 mod topic;
 
 use crate::broker::Broker;
-use crate::cluster::{client, free_ports};
+use crate::cluster::client;
 use crate::http;
+use crate::nodes::{Layout, together};
 use crate::process::until;
 use crate::shell::{Shell, scratch};
 use serde_json::{Value, json};
@@ -46,16 +47,8 @@ fn primitive(name: &str) -> Value {
 
 /// Three nodes with a registry each.
 fn start_cluster(dir: &Path, args: &[&str]) -> Vec<Broker> {
-    let peers = (1..).zip(free_ports::<3>()).map(|(node, port)| format!("{node}@127.0.0.1:{port}"));
-    let peers = peers.collect::<Vec<_>>().join(",");
-    let start = |node: usize| {
-        let (number, data) = (node.to_string(), dir.join(node.to_string()));
-        Broker::start(&data, &[&HTTP[..], &["--node", &number, "--peers", &peers], args].concat())
-    };
-    thread::scope(|scope| {
-        let all: Vec<_> = (1..=3).map(|node| scope.spawn(move || start(node))).collect();
-        all.into_iter().map(|one| one.join().expect("it starts")).collect()
-    })
+    let layout = Layout::new(3);
+    together([1, 2, 3], |id| layout.start(id, dir, &[&HTTP[..], args].concat())).into()
 }
 
 fn record(fields: &str) -> Value {

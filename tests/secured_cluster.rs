@@ -3,18 +3,17 @@
 use crate::broker::Broker;
 use crate::certificates::{AUTHORIZER, make_certificates, path, write_config};
 use crate::cluster::PROGRAM;
-use crate::ports::reserve;
+use crate::nodes::{Layout, together};
 use crate::process::DEADLINE;
 use crate::shell::{scratch, sordini, text};
 use sordini_client::{ClientConfig, Cluster, Security};
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 /// The cluster; its nodes are killed when it is dropped.
 pub struct SecuredCluster {
     nodes: [Option<Broker>; 3],
-    listen: [SocketAddr; 3],
+    layout: Layout,
     /// The build that nodes are started with.
     pub program: PathBuf,
     common: Vec<String>,
@@ -35,28 +34,23 @@ impl SecuredCluster {
     ) -> SecuredCluster {
         let dir = scratch();
         make_certificates(dir.path());
-        let peers = [1, 2, 3].map(|id| format!("{id}@{}", reserve())).join(",");
         let config = write_config(dir.path(), "server.properties", 2);
-        let mut common = vec!["--config".to_owned(), config, "--peers".to_owned(), peers];
+        let mut common = vec!["--config".to_owned(), config];
         let truststore = format!("ssl.truststore.location={}", path(dir.path(), "authority.pem"));
         let peer_tls = "security.inter.broker.protocol=SSL";
         for setting in [&truststore, peer_tls, AUTHORIZER, "super.users=User:admin"] {
             common.extend(["--set".to_owned(), setting.to_owned()]);
         }
         let client_config = write_config(dir.path(), "client.properties", 3);
-        let (nodes, listen) = ([None, None, None], [(); 3].map(|()| reserve()));
-        let mut cluster = SecuredCluster { nodes, listen, program, common, client_config, dir };
+        let (nodes, layout) = ([None, None, None], Layout::new(3));
+        let mut cluster = SecuredCluster { nodes, layout, program, common, client_config, dir };
         cluster.start_all(more);
         cluster
     }
 
     /// Starts all nodes together.
     pub fn start_all(&mut self, more: impl Fn(&Path, usize) -> Vec<String> + Sync) {
-        self.nodes = std::thread::scope(|scope| {
-            let (cluster, more) = (&*self, &more);
-            let start = |id| scope.spawn(move || cluster.spawn(id, &more(cluster.dir(), id)));
-            [1, 2, 3].map(start).map(|node| Some(node.join().expect("it starts")))
-        });
+        self.nodes = together([1, 2, 3], |id| self.spawn(id, &more(self.dir(), id))).map(Some);
     }
 
     /// The directory that has all files.
@@ -64,15 +58,10 @@ impl SecuredCluster {
         self.dir.path()
     }
 
-    fn arguments(&self, id: usize, more: &[String]) -> Vec<String> {
-        [&self.common[..], &["--node".to_owned(), id.to_string()], more].concat()
-    }
-
     fn spawn(&self, id: usize, more: &[String]) -> Broker {
-        let args = self.arguments(id, more);
-        let args: Vec<&str> = args.iter().map(String::as_str).collect();
-        let (listen, data) = (self.listen[id - 1].to_string(), self.dir().join(id.to_string()));
-        Broker::start_by(Command::new(&self.program), &listen, &data, &args)
+        let args = Vec::from_iter(self.common.iter().chain(more).map(String::as_str));
+        let data = self.dir().join(id.to_string());
+        self.layout.start_by(Command::new(&self.program), id, &data, &args)
     }
 
     /// Stops a node in order, if it runs.
@@ -103,8 +92,8 @@ impl SecuredCluster {
 
     /// Runs a stopped node that must exit with an error, and returns its log.
     pub fn refusal(&self, id: usize, more: &[String]) -> String {
-        let (listen, data) = (self.listen[id - 1].to_string(), path(self.dir(), &id.to_string()));
-        let args = self.arguments(id, more);
+        let (listen, data) = (self.layout.listen(id), path(self.dir(), &id.to_string()));
+        let args = [&self.common[..], &self.layout.membership(id), more].concat();
         let serve = ["serve", "--listen", &listen, "--data", &data].into_iter();
         let out = sordini(serve.chain(args.iter().map(String::as_str)), "");
         assert!(!out.status.success(), "{}", text(&out.stdout));
@@ -114,14 +103,14 @@ impl SecuredCluster {
     /// A client of the administrator, with one node as the bootstrap server.
     pub fn client(&self, id: usize) -> Cluster {
         let security = Security::read(Path::new(&self.client_config)).expect("valid settings");
-        let broker = self.listen[id - 1].to_string().parse().expect("an address");
+        let broker = self.layout.listen(id).parse().expect("an address");
         let config = ClientConfig { security, timeout: DEADLINE, ..Default::default() };
         Cluster::connect(&broker, config).expect("it connects")
     }
 
     /// Runs a command as the administrator, with one node as the bootstrap server.
     pub fn run(&self, id: usize, words: &str, input: &str) -> Output {
-        let broker = self.listen[id - 1].to_string();
+        let broker = self.layout.listen(id);
         let options = ["--broker", &broker, "--command-config", &self.client_config];
         sordini(words.split(' ').chain(options), input)
     }

@@ -7,12 +7,14 @@ mod trust;
 use crate::broker::Broker;
 use crate::certificates::{AUTHORIZER, block, make_certificates, path, write_config};
 use crate::http;
+use crate::ports::reserve;
+use crate::process::until;
 use crate::recordings::replays;
 use crate::shell::{scratch, sordini, text};
 use crate::wire::Wire;
 use sordini_wire::message::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 #[test]
 fn certificates_say_who_somebody_is_and_are_renewed_while_the_broker_runs() {
@@ -28,7 +30,10 @@ fn certificates_say_who_somebody_is_and_are_renewed_while_the_broker_runs() {
     let served = write_config(dir.path(), "server.properties", 5);
     let args = ["--config", &served, "--http", "127.0.0.1:0", "--set", AUTHORIZER];
     let args = [&args[..], &["--set", "super.users=User:alice"]].concat();
-    let broker = Broker::start(&dir.path().join("data"), &args);
+    let log = dir.path().join("log");
+    let mut logged = Command::new("sh");
+    logged.args(["-c", "exec \"$@\" 2> \"$0\""]).arg(&log).arg(env!("CARGO_BIN_EXE_sordini"));
+    let broker = Broker::start_by(logged, &reserve().to_string(), &dir.path().join("data"), &args);
     let addr = format!("localhost:{}", broker.addr.port());
     let command = |words: &str, keystore: &str| {
         let config = path(dir.path(), "client.properties");
@@ -59,10 +64,7 @@ fn certificates_say_who_somebody_is_and_are_renewed_while_the_broker_runs() {
         .expect("it runs");
     let serial = || shell(&format!("{client} < /dev/null 2> /dev/null | openssl x509 -serial"));
     let renewed = |number: &str| {
-        let until = Instant::now() + Duration::from_secs(20);
-        while !serial().contains(&format!("serial={number}\n")) {
-            assert!(Instant::now() < until, "the new certificate is not taken");
-        }
+        until("the new certificate", || serial().contains(&format!("serial={number}\n")));
     };
     let renew = |number: &str| {
         format!(
@@ -76,7 +78,9 @@ fn certificates_say_who_somebody_is_and_are_renewed_while_the_broker_runs() {
     let (_, metrics) = http::ask(broker.http.expect("it was told to"), "GET /metrics", "", "");
     assert!(metrics.contains("sordini_certificate_days_left{listener=\"SSL\"} 8\n"), "{metrics}");
     shell("cp alice.key broker.pem");
-    std::thread::sleep(Duration::from_secs(3));
+    until("the failed reload", || {
+        std::fs::read_to_string(&log).expect("a log").contains("cannot reload the certificate")
+    });
     assert!(serial().contains("serial=4711\n"), "a broken file takes the old certificate's place");
     shell(&renew("4712"));
     renewed("4712");

@@ -40,7 +40,7 @@ fn a_broker_that_is_stopped_ends_well_whatever_it_is_doing() {
             .spawn()
             .expect("the program starts");
         std::thread::sleep(std::time::Duration::from_millis(ms));
-        let _ = Command::new("kill").args(["-TERM", &child.id().to_string()]).status();
+        crate::process::signal(child.id(), "-TERM");
         child.wait().expect("it ends");
     }
     let shell = Shell { broker: Broker::start(&data, &[]) };

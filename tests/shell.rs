@@ -1,6 +1,7 @@
 //! The program's commands as a shell runs them.
 
 use crate::broker::Broker;
+use crate::process::arm_watchdog;
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -49,6 +50,7 @@ impl Shell {
 
 /// Runs the program with something on its standard input.
 pub fn sordini<'a>(words: impl IntoIterator<Item = &'a str>, input: &str) -> Output {
+    arm_watchdog();
     let mut child = Command::new(env!("CARGO_BIN_EXE_sordini"))
         .args(words)
         .stdin(Stdio::piped())
@@ -72,6 +74,7 @@ pub fn text(bytes: &[u8]) -> String {
 
 /// A directory that is removed at the end.
 pub fn scratch() -> tempfile::TempDir {
+    arm_watchdog();
     tempfile::tempdir().expect("a scratch directory")
 }
 

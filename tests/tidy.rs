@@ -17,12 +17,32 @@ pub fn read(path: impl AsRef<Path>) -> String {
     fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()))
 }
 
-/// Every file below a folder with that extension, and its text; `target` is left out.
+/// The folders and pages at the root. Whatever else is there is a user's: the README's examples
+/// leave files in the clone. Git cannot tell, since a source archive has no repository.
+const TOP_LEVEL: &str = "backup broker client clients core disk docs examples http net package \
+    scenarios sim src store tests ARCHITECTURE.md CONTRIBUTING.md README.md SECURITY.md";
+
+/// Whether a file or folder is the project's, and not made by a tool or a user.
+fn is_ours(path: &Path) -> bool {
+    let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    if path.parent() == Some(root()) {
+        return TOP_LEVEL.split(' ').any(|ours| ours == name);
+    }
+    let is_generated = ["target", "node_modules", "__pycache__"].contains(&name);
+    !is_generated && !name.starts_with('.') && !path.join("pyvenv.cfg").exists()
+}
+
+/// The project's files and folders in a folder.
+fn entries(folder: impl AsRef<Path>) -> impl Iterator<Item = PathBuf> {
+    let entries = fs::read_dir(root().join(folder)).expect("a folder").flatten();
+    entries.map(|entry| entry.path()).filter(|path| is_ours(path))
+}
+
+/// Every file of the project below a folder with that extension, and its text.
 pub fn texts(below: &str, extension: &str) -> Vec<(PathBuf, String)> {
     fn walk(dir: &Path, extension: &str, into: &mut Vec<(PathBuf, String)>) {
-        for entry in fs::read_dir(dir).expect("a folder").flatten() {
-            let path = entry.path();
-            if path.is_dir() && path.file_name().is_some_and(|n| n != "target" && n != ".git") {
+        for path in entries(dir) {
+            if path.is_dir() {
                 walk(&path, extension, into);
             } else if path.extension().is_some_and(|e| e == extension) {
                 let text = fs::read_to_string(&path).expect("text");
@@ -31,9 +51,23 @@ pub fn texts(below: &str, extension: &str) -> Vec<(PathBuf, String)> {
         }
     }
     let mut all = Vec::new();
-    walk(&root().join(below), extension, &mut all);
+    walk(Path::new(below), extension, &mut all);
+    assert!(!all.is_empty(), "no .{extension} file is below `{below}`");
     all.sort();
     all
+}
+
+#[test]
+fn what_the_examples_leave_in_a_clone_is_not_the_projects() {
+    for left in ["venv", "__pycache__", "sordini-data", "notes.md", "tests/clients/node_modules"] {
+        assert!(!is_ours(&root().join(left)), "{left}");
+    }
+    let pages = texts("", "md");
+    assert!(
+        ["README.md", "docs/clients.md"]
+            .iter()
+            .all(|ours| { pages.iter().any(|(path, _)| path == Path::new(ours)) })
+    );
 }
 
 /// Every `.rs` file below a folder, with its text.
@@ -223,13 +257,8 @@ fn every_api_has_a_row_and_a_file() {
             row.name.chars().enumerate().map(snake).collect()
         })
         .collect();
-    let files: BTreeSet<String> = fs::read_dir(root().join("core/src/api"))
-        .expect("a folder")
-        .flatten()
-        .map(|e| e.file_name().to_string_lossy().trim_end_matches(".rs").to_string())
-        .filter(|n| !matches!(n.as_str(), "mod" | "refusal" | "row" | "serve"))
-        .filter(|n| !matches!(n.as_str(), "groups" | "tokens" | "transactions"))
-        .collect();
+    let shared = ["refusal", "row", "serve", "groups", "tokens", "transactions"];
+    let files = files("core/src/api", &shared);
     assert_eq!(rows, files, "rows of the table and files of core/src/api");
 }
 
@@ -261,10 +290,9 @@ fn every_config_key_has_one_row() {
 
 /// Names of the files of a folder, without `.rs` and without `but`.
 fn files(folder: &str, but: &[&str]) -> BTreeSet<String> {
-    fs::read_dir(root().join(folder))
-        .expect("a folder")
-        .flatten()
-        .map(|e| e.file_name().to_string_lossy().trim_end_matches(".rs").to_string())
+    entries(folder)
+        .filter(|path| path.is_dir() || path.extension().is_some_and(|e| e == "rs" || e == "toml"))
+        .filter_map(|path| Some(path.file_name()?.to_str()?.trim_end_matches(".rs").to_owned()))
         .filter(|n| n != "mod" && n != "tests" && !but.contains(&n.as_str()))
         .collect()
 }
@@ -372,7 +400,7 @@ fn every_mutant_has_a_row_and_a_place_and_is_in_no_ordinary_build() {
 fn every_test_file_belongs_to_a_target() {
     for folder in ["tests", "tests/interop", "sim/tests"] {
         let named = read(format!("{folder}/main.rs")) + &read("sim/Cargo.toml");
-        for name in files(folder, &["main"]) {
+        for name in files(folder, &["main", "smoke"]) {
             let is_source = root().join(format!("{folder}/{name}.rs")).exists();
             let forms = [format!("mod {name};"), format!("[[test]]\nname = \"{name}\"")];
             let is_named = forms.iter().any(|form| named.contains(form));
@@ -383,16 +411,15 @@ fn every_test_file_belongs_to_a_target() {
 
 #[test]
 fn the_map_shows_the_tree_and_nothing_else() {
-    /// Folders of a folder, with their path, but for those that are nobody's to read.
-    fn folders(within: &str) -> BTreeSet<String> {
-        let entries = fs::read_dir(root().join(within)).expect("a folder").flatten();
-        let names = entries
-            .filter(|e| e.path().is_dir())
-            .map(|e| e.file_name().to_string_lossy().to_string())
-            .filter(|n| !n.starts_with('.') && n != "target" && n != "sordini-data");
-        names.map(|n| format!("{within}{n}/")).collect()
+    let manifest: toml::Table = read("Cargo.toml").parse().expect("TOML");
+    for member in manifest["workspace"]["members"].as_array().expect("members") {
+        let top = member.as_str().and_then(|path| path.split('/').next()).expect("a path");
+        assert!(is_ours(&root().join(top)), "add {top} to TOP_LEVEL");
     }
-    let tree: BTreeSet<String> = folders("").into_iter().chain(folders("core/")).collect();
+    let folders = entries("").chain(entries("core")).filter(|path| path.is_dir());
+    let tree: BTreeSet<String> = folders
+        .map(|path| format!("{}/", path.strip_prefix(root()).expect("below the root").display()))
+        .collect();
     let text = read("ARCHITECTURE.md");
     let map = text.split("```\n").find(|block| block.contains("\ncore/ ")).expect("a map");
     let mut shown = BTreeSet::new();

@@ -1,30 +1,20 @@
 //! `sordini cluster recover` on five real nodes.
 
-use crate::broker::Broker;
-use crate::cluster::{client, free_ports};
+use crate::cluster::client;
+use crate::nodes::{Layout, start_all};
 use crate::process::until;
 use crate::shell::{sordini, text};
 use serde_json::Value;
-use std::thread;
 
 #[test]
 fn the_most_complete_survivor_continues_and_old_replicas_return_harmlessly() {
     let scratch = tempfile::tempdir().expect("a scratch directory");
-    let ports: [u16; 10] = free_ports();
-    let peers =
-        [1, 2, 3, 4, 5].map(|node| format!("{node}@127.0.0.1:{}", ports[node - 1])).join(",");
-    let listen = |node: usize| format!("127.0.0.1:{}", ports[4 + node]);
-    let start = |nodes: &[usize]| {
-        let one = |node: usize| {
-            let args = ["--node", &node.to_string(), "--peers", &peers];
-            Broker::start_at(&listen(node), &scratch.path().join(node.to_string()), &args)
-        };
-        thread::scope(|scope| {
-            let all: Vec<_> = nodes.iter().map(|node| scope.spawn(|| one(*node))).collect();
-            all.into_iter().map(|one| Some(one.join().expect("it starts"))).collect::<Vec<_>>()
-        })
+    let layout = Layout::new(5);
+    let start = |ids: &[usize]| {
+        let nodes = start_all(ids.iter().copied(), |id| layout.start(id, scratch.path(), &[]));
+        Vec::from_iter(nodes.into_iter().map(Some))
     };
-    let brokers = [1, 2, 3, 4, 5].map(listen).join(",");
+    let brokers = layout.brokers();
     let run = |args: &[&str], input: &str| client(&[args, &["--broker", &brokers]].concat(), input);
     let mut nodes = start(&[1, 2, 3, 4, 5]);
     run(&["topic", "create", "t", "--replicas", "4"], "");

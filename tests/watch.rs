@@ -24,8 +24,7 @@ fn watch(tester: &Tester) -> Child {
 }
 
 fn interrupt(watch: Child) -> Output {
-    let pid = watch.id().to_string();
-    assert!(Command::new("kill").args(["-INT", &pid]).status().expect("kill").success());
+    crate::process::signal(watch.id(), "-INT");
     watch.wait_with_output().expect("it ends")
 }
 

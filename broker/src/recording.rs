@@ -170,8 +170,10 @@ mod tests {
         let mut file = RecordingFile::create(&path).expect("a file");
         file.write(b"one");
         let is_there = || std::fs::read(&path).is_ok_and(|bytes| bytes == b"one");
+        let since = std::time::Instant::now();
         while !is_there() {
-            std::thread::yield_now(); // ends, or the test runner ends it
+            assert!(since.elapsed().as_secs() < 60, "the record was never written");
+            std::thread::sleep(std::time::Duration::from_millis(5));
         }
     }
 }

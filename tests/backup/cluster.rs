@@ -4,7 +4,8 @@ use super::losses::{connect, transfer};
 use super::{OnDrop, check, ok, run};
 use crate::broker::Broker;
 use crate::certificates::AUTHORIZER;
-use crate::cluster::{PROGRAM, client, free_ports};
+use crate::cluster::{PROGRAM, client};
+use crate::nodes::{Layout, together};
 use crate::process::{DEADLINE, until};
 use crate::shell::{Shell, scratch, sordini, text};
 use crate::wire::Wire;
@@ -23,38 +24,25 @@ use std::time::{Duration, Instant};
 
 /// The addresses of three nodes.
 struct Trio {
-    peers: String,
-    listen: Vec<String>,
+    layout: Layout,
     brokers: String,
 }
 
 impl Trio {
     fn new() -> Trio {
-        let ports: [u16; 6] = free_ports();
-        let peers = [1, 2, 3].map(|node| format!("{node}@127.0.0.1:{}", ports[node - 1])).join(",");
-        let listen: Vec<_> = ports[3..].iter().map(|port| format!("127.0.0.1:{port}")).collect();
-        Trio { peers, brokers: listen.join(","), listen }
+        let layout = Layout::new(3);
+        Trio { brokers: layout.brokers(), layout }
     }
 
     /// Starts these nodes together, on the directories that are named after them.
     fn start<const N: usize>(&self, dir: &Path, nodes: [usize; N]) -> [Broker; N] {
-        let start = |node: usize| {
-            let id = node.to_string();
-            let mut args = vec!["--node", &id, "--peers", &self.peers];
-            for key in [
-                "offsets.topic.num.partitions=3",
-                "transaction.state.log.num.partitions=3",
-                "group.initial.rebalance.delay.ms=0",
-                "log.cleaner.backoff.ms=50",
-            ] {
-                args.extend(["--set", key]);
-            }
-            Broker::start_at(&self.listen[node - 1], &dir.join(&id), &args)
-        };
-        thread::scope(|scope| {
-            let all = nodes.map(|node| scope.spawn(move || start(node)));
-            all.map(|one| one.join().expect("it starts"))
-        })
+        let settings = [
+            ["--set", "offsets.topic.num.partitions=3"],
+            ["--set", "transaction.state.log.num.partitions=3"],
+            ["--set", "group.initial.rebalance.delay.ms=0"],
+            ["--set", "log.cleaner.backoff.ms=50"],
+        ];
+        together(nodes, |id| self.layout.start(id, dir, settings.as_flattened()))
     }
 
     fn fed(&self, words: &str, input: &str) -> String {
@@ -125,7 +113,7 @@ fn a_cluster_is_backed_up_under_load_with_a_node_down_and_regains_its_replicas()
     let (acknowledged, is_over) = (AtomicUsize::new(0), AtomicBool::new(false));
     let expected = thread::scope(|scope| {
         scope.spawn(|| {
-            let cluster = &mut connect(&trio.listen[0]);
+            let cluster = &mut connect(&trio.layout.listen(1));
             for number in (0..).take_while(|_| !is_over.load(SeqCst)) {
                 match transfer(cluster, &number.to_string(), None).and_then(|t| t.commit(cluster)) {
                     Ok(()) => _ = acknowledged.fetch_add(1, SeqCst),
@@ -257,7 +245,9 @@ fn the_last_directory_founds_a_cluster_that_refuses_the_old_replicas() {
     two.stop();
     let log = dir.path().join("log");
     let mut old = Command::new(PROGRAM)
-        .args(["serve", "--node", "2", "--peers", &trio.peers, "--listen", "127.0.0.1:0", "--data"])
+        .arg("serve")
+        .args(trio.layout.membership(2))
+        .args(["--listen", "127.0.0.1:0", "--data"])
         .arg(dir.path().join("2"))
         .stdout(Stdio::null())
         .stderr(fs::File::create(&log).expect("a log file"))
@@ -269,7 +259,7 @@ fn the_last_directory_founds_a_cluster_that_refuses_the_old_replicas() {
     let log = fs::read_to_string(&log).expect("read");
     assert!(waited.is_ok() && log.contains("belongs to cluster"), "{log}");
 
-    let cluster = &mut connect(&trio.listen[0]);
+    let cluster = &mut connect(&trio.layout.listen(1));
     let next = transfer(cluster, "new", None).expect("written");
     next.commit(cluster).expect("committed");
     assert!(next.producer_id > open.producer_id + 1_000_000, "{next:?}");

@@ -4,7 +4,7 @@ use crate::broker::Broker;
 use crate::certificates::{AUTHORIZER, path};
 use crate::http;
 use crate::metrics::{HTTP, shown};
-use crate::ports::reserve;
+use crate::nodes::{Layout, together};
 use crate::process::{DEADLINE, until};
 use crate::shell::{scratch, sordini, text};
 use base64::Engine;
@@ -101,9 +101,9 @@ impl Nodes {
         let properties = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
                           sasl.jaas.config=P required username=\"admin\" password=\"pw\";\n";
         std::fs::write(&login, properties).expect("written");
-        let peers = [1, 2, 3].map(|id| format!("{id}@{}", reserve())).join(",");
+        let layout = Layout::new(3);
         let start = |id: usize| {
-            let (listen, node) = (reserve().to_string(), id.to_string());
+            let listen = layout.listen(id);
             let config = path(dir.path(), &format!("{id}.properties"));
             let properties = format!(
                 "listeners=SASL_PLAINTEXT://{listen}\nsasl.enabled.mechanisms=PLAIN\n\
@@ -113,16 +113,12 @@ impl Nodes {
                  transaction.state.log.num.partitions=1\ngroup.initial.rebalance.delay.ms=0\n"
             );
             std::fs::write(&config, properties).expect("written");
-            let args = ["--config", &config, "--node", &node, "--peers", &peers];
-            let args = [&args[..], &HTTP, options[id - 1]].concat();
+            let args = [&["--config", &config][..], &HTTP, options[id - 1]].concat();
             let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_sordini"));
             command.env("SORDINI_COMMAND_CONFIG", Path::new(&login));
-            Broker::start_by(command, &listen, &dir.path().join(&node), &args)
+            layout.start_by(command, id, &dir.path().join(id.to_string()), &args)
         };
-        let brokers = std::thread::scope(|scope| {
-            let all = [1, 2, 3].map(|id| scope.spawn(move || start(id)));
-            all.map(|node| node.join().expect("it starts")).into()
-        });
+        let brokers = together([1, 2, 3], start).into();
         Nodes { brokers, login, _dir: dir }
     }
 

@@ -2,12 +2,13 @@
 
 use crate::broker::Broker;
 use crate::certificates::AUTHORIZER;
-use crate::cluster::{client, wait_until_whole};
-use crate::ports::reserve;
+use crate::cluster::{PROGRAM, client, wait_until_whole};
+use crate::nodes::{Layout, start_all};
 use crate::process::{DEADLINE, until};
 use crate::wire::Wire;
 use sordini_wire::message::Message;
 use std::path::PathBuf;
+use std::process::Command;
 
 /// Errors of a node that is not the leader or the coordinator, or not yet.
 const RETRIABLE: [i16; 8] = [5, 6, 14, 15, 16, 51, 78, 88];
@@ -38,21 +39,14 @@ impl Nodes {
 
     /// Starts them with more settings.
     pub fn start_with(dirs: &[PathBuf], settings: &[&str]) -> Nodes {
-        let peers: Vec<_> = (1..=dirs.len()).map(|id| format!("{id}@{}", reserve())).collect();
-        let peers = peers.join(",");
-        let start = |index: usize| {
-            let id = (index + 1).to_string();
-            let mut args = vec!["--http", "127.0.0.1:0", "--http-rest", "--http-token", TOKEN];
-            args.extend(SETTINGS.iter().chain(settings).flat_map(|setting| ["--set", setting]));
-            if dirs.len() > 1 {
-                args.extend(["--node", &id, "--peers", &peers]);
-            }
-            Broker::start(&dirs[index], &args)
-        };
-        std::thread::scope(|scope| {
-            let all: Vec<_> = (0..dirs.len()).map(|n| scope.spawn(move || start(n))).collect();
-            Nodes(all.into_iter().map(|one| one.join().expect("it starts")).collect())
-        })
+        let mut args = vec!["--http", "127.0.0.1:0", "--http-rest", "--http-token", TOKEN];
+        args.extend(SETTINGS.iter().chain(settings).flat_map(|setting| ["--set", setting]));
+        if let [data] = dirs {
+            return Nodes(vec![Broker::start(data, &args)]);
+        }
+        let layout = Layout::new(dirs.len());
+        let start = |id: usize| layout.start_by(Command::new(PROGRAM), id, &dirs[id - 1], &args);
+        Nodes(start_all(1..=dirs.len(), start))
     }
 
     /// The value of `--broker`.

@@ -4,7 +4,7 @@ use super::{commit, configure, connect, deliveries, join, settle, take};
 use crate::broker::Broker;
 use crate::cluster::wait_until_whole;
 use crate::members::lines;
-use crate::ports::reserve;
+use crate::nodes::{Layout, together};
 use crate::process::{DEADLINE, until};
 use crate::shell::{Shell, scratch};
 use sordini_client::Acknowledgement::{Accept, Reject, Release, Renew};
@@ -121,16 +121,9 @@ fn a_member_that_does_not_poll_stays_in_the_group_but_loses_its_locks() {
 #[test]
 fn no_record_is_lost_and_none_accepted_twice_when_one_of_three_nodes_is_killed() {
     let dir = scratch();
-    let peers = [1, 2, 3].map(|id| format!("{id}@{}", reserve())).join(",");
-    let start = |id: i32| {
-        let node = id.to_string();
-        let args = ["--node", &node, "--peers", &peers, "--set", "offsets.topic.num.partitions=3"];
-        Shell { broker: Broker::start(&dir.path().join(&node), &args) }
-    };
-    let mut nodes: Vec<Shell> = std::thread::scope(|scope| {
-        [1, 2, 3].map(|id| scope.spawn(move || start(id))).map(|node| node.join().unwrap()).into()
-    });
-    let brokers = Vec::from_iter(nodes.iter().map(|node| node.broker.addr.to_string())).join(",");
+    let (layout, args) = (Layout::new(3), ["--set", "offsets.topic.num.partitions=3"]);
+    let nodes = together([1, 2, 3], |id| layout.start(id, dir.path(), &args));
+    let (mut nodes, brokers) = (Vec::from(nodes.map(|broker| Shell { broker })), layout.brokers());
     nodes[0].ok("topic create jobs --partitions 3 --replicas 3");
     for index in 0..3 {
         nodes[0].fed(&format!("produce jobs --partition {index}"), &lines(0..100));

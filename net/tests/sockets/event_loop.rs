@@ -263,8 +263,8 @@ fn what_was_answered_before_the_end_still_arrives(mode: Mode) {
 fn sigterm_ends_the_loop_in_order(mode: Mode) {
     let mut broker = Broker::start(Options { signals: true, ..mode.options() });
     echo(&mut broker.connect(), b"up");
-    let pid = std::process::id().to_string();
-    assert!(std::process::Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());
+    rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::TERM)
+        .unwrap();
     assert_eq!(broker.join().unwrap(), Exit::Drained);
     assert!(TcpStream::connect(broker.addr).is_err(), "the port is free again");
 }

@@ -14,8 +14,8 @@ fn sigterm_is_heard_under_a_load_that_never_pauses(mode: Mode) {
     let streams: Vec<_> = (0..4).map(|_| broker.connect()).collect();
     let threads: Vec<_> = streams.iter().flat_map(flood).collect();
     broker.wait("the flood", |seen| seen.sent > 64 << 20);
-    let pid = std::process::id().to_string();
-    assert!(std::process::Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());
+    rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::TERM)
+        .unwrap();
     // Whether there is a moment without half a frame is a matter of luck.
     let exit = broker.join().unwrap();
     assert!(matches!(exit, Exit::Drained | Exit::GraceOver), "{exit:?}");

@@ -11,6 +11,8 @@ const LOOPBACKS: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6
 
 fn has_ipv6() -> bool {
     let bound = TcpListener::bind((Ipv6Addr::LOCALHOST, 0));
+    let may_skip = std::env::var_os("SORDINI_NO_SKIPS").is_none_or(|value| value.is_empty());
+    assert!(bound.is_ok() || may_skip, "SORDINI_NO_SKIPS is set, but there is no IPv6 here");
     bound.inspect_err(|error| eprintln!("skipped: no IPv6 here: {error}")).is_ok()
 }
 
