@@ -40,9 +40,13 @@ const EVENT_BUDGET: u64 = 100_000;
 
 /// The first failure of a scenario within its budget.
 fn failure(scenario: &Arc<Scenario>) -> Option<String> {
-    // Bugs that the broker really had may need any of their seeds.
-    let is_regression = ["/regressions/", "/mutants/R"].iter().any(|s| scenario.file.contains(s));
-    let budget = if is_regression { 5 * EVENT_BUDGET } else { EVENT_BUDGET };
+    let budget = match &scenario.file {
+        // A bug that the broker really had may need any of the seeds.
+        file if file.contains("../scenarios/regressions/") => 5 * EVENT_BUDGET,
+        // `tests/mutants.rs` runs all their seeds, with and without the planted bug.
+        file if file.contains("../scenarios/mutants/") => 0,
+        _ => EVENT_BUDGET,
+    };
     let mut events = 0;
     for seed in scenario.all_seeds() {
         let outcome = run(scenario, seed, Watch::default());

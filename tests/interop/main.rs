@@ -2,7 +2,7 @@
 //!
 //! ```sh
 //! tests/clients/setup.sh
-//! cargo test --workspace --test interop
+//! cargo test --test interop
 //! ```
 
 #![allow(dead_code)] // the helpers are shared with tests/main.rs, which uses more of them
