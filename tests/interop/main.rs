@@ -34,6 +34,8 @@ mod http;
 mod members;
 #[path = "../metrics.rs"]
 mod metrics;
+#[path = "../nodes.rs"]
+mod nodes;
 #[path = "../ports.rs"]
 mod ports;
 #[path = "../process.rs"]
