@@ -11,6 +11,7 @@ mod checkpoint_tests;
 pub mod clean;
 mod compatibility;
 mod config;
+pub mod cross_check;
 pub mod directory_owner;
 pub mod disk;
 pub mod format;

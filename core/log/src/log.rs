@@ -593,7 +593,7 @@ impl Log {
         let ahead = self.writer.ahead();
         let is_split = |batch: &Cached| ahead < batch.bytes.len() as u64;
         // The search costs more than all other checks together.
-        debug_assert!(
+        crate::cross_check!(
             ahead == 0 || self.cache.from(self.written).next().is_some_and(is_split),
             "{log}: {ahead} bytes are written of a batch that is gone"
         );

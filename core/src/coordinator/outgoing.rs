@@ -53,7 +53,7 @@ impl<T> Outbound<T> {
         let is_void = |needs: &Needs| mutant!(R02, replicas.partitions.is_void(needs), false);
         let unmet =
             |needs: &Needs| needs.iter().find(|need| !replicas.partitions.is_met(waits, *need));
-        debug_assert!(
+        sordini_log::cross_check!(
             self.waiting.values().flatten().all(|e| is_void(&e.needs) || unmet(&e.needs).is_some()),
             "a need was met without a signal"
         );

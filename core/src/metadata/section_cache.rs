@@ -124,7 +124,7 @@ impl SectionCache {
         let head =
             Section { name: section::METADATA, log: None, version: metadata.version(), bytes };
         let chunks = Chunk::continued(&head, parts);
-        debug_assert!(
+        sordini_log::cross_check!(
             chunks.iter().flat_map(Chunk::bytes).eq(Chunk::of(&[metadata.section()]).bytes()),
             "the metadata have changed without invalidating their chunk"
         );

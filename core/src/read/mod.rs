@@ -85,7 +85,7 @@ impl Reads {
     ) -> Result<(SessionUse, Vec<Target>), SessionError> {
         // A fetch must see what was acknowledged earlier in this turn.
         self.wake_sessions(waits);
-        debug_assert!(
+        sordini_log::cross_check!(
             self.fetch_sessions.idle(request.id).all(|(log, high_watermark)| {
                 replicas.partitions.leads(log)
                     && replicas.partition(log).high_watermark().wire() == high_watermark

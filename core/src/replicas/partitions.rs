@@ -8,6 +8,7 @@ use crate::base::DirectoryId;
 use crate::base::scan::Keys;
 use crate::context::{LeaderRead, TurnContext};
 use crate::counts::Traffic;
+use sordini_log::cross_check;
 
 use crate::partition::Partition;
 use crate::partition::leadership::Leadership;
@@ -215,10 +216,11 @@ impl Partitions {
             open.extend(ids.iter().map(|id| (*log, *id)));
             !ids.is_empty()
         });
-        debug_assert_eq!(open.len(), {
+        if cross_check::is_enabled() {
             let led = self.values().filter(|partition| partition.leadership().is_some());
-            led.map(|partition| partition.transactions.open().count()).sum::<usize>()
-        });
+            let counts = led.map(|partition| partition.transactions.open().count());
+            assert_eq!(open.len(), counts.sum::<usize>());
+        }
         open
     }
 
@@ -231,10 +233,10 @@ impl Partitions {
     pub fn incomplete_logs(&mut self) -> Vec<LogId> {
         let is_incomplete = |partition: &Partition| partition.lacks().is_some();
         self.incomplete.retain(|log| self.all.get(log).is_some_and(is_incomplete));
-        debug_assert_eq!(
-            self.incomplete.len(),
-            self.values().filter(|partition| is_incomplete(partition)).count()
-        );
+        if cross_check::is_enabled() {
+            let all = self.values().filter(|partition| is_incomplete(partition));
+            assert_eq!(self.incomplete.len(), all.count());
+        }
         let leads = |log: &LogId| self.at(*log).replicated.replica.knows_committed();
         self.incomplete.iter().copied().filter(leads).collect()
     }

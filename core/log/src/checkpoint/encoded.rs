@@ -79,7 +79,7 @@ impl<K: Ord + Clone> ChunkCache<K> {
         let size = logs.len().isqrt().clamp(1, CHUNK_LOGS_MAX);
         let entries = |range| logs.range(range).map(|(key, value)| (key.clone(), value)).collect();
         let chunks = self.refresh_with(size, dirty, entries, |_, value, out| encode(value, out));
-        if cfg!(debug_assertions) {
+        if crate::cross_check::is_enabled() {
             let mut fresh = Vec::new();
             logs.values().for_each(|value| encode(value, &mut fresh));
             let cached: Vec<&[u8]> = chunks.iter().map(|chunk| &chunk.bytes[..]).collect();

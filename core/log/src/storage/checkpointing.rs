@@ -143,7 +143,7 @@ impl Checkpointing {
                 logs.mark(id);
             }
         }
-        debug_assert!(logs.iter().all(|(id, log)| ends.contains_key(id) || is_settled(log)));
+        crate::cross_check!(logs.iter().all(|(id, log)| ends.contains_key(id) || is_settled(log)));
         let (taken, logs) = (Taken { file, from: open_seq, ends }, behind);
         self.stage = Stage::Waiting { taken, through, logs };
         let Stage::Waiting { logs, .. } = &self.stage else { unreachable!("it was just set") };
