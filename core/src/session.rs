@@ -1,19 +1,21 @@
 //! One client connection: frames out of bytes, answers in the order of the requests, and bounds.
 //!
-//! A session knows framing and order and nothing of topics. Requests are taken one at a time; an
-//! answer that is ready early waits here until those before it have left, since the protocol
-//! pairs answers with requests by their order. Reading stops while too many requests wait, while too
-//! many bytes are unsent, or while the node has no room for another produce.
+//! A session knows framing and order and nothing of topics. As in Kafka, it takes a request only
+//! when the earlier ones have their responses, so that it sees their effects; [`OVERLAPPING`] has
+//! the exceptions. A response that is ready early waits here until those before it have left.
+//! Reading stops while too many requests or bytes wait, while too many bytes are unsent, or while
+//! the node has no room for another produce.
 
 use crate::auth::Principal;
 use crate::auth::entry::{Entry, Proof, Stage};
 pub use crate::base::RequestId;
-use crate::base::{ConnId, ListenerId};
+use crate::base::{ConnId, ListenerId, Need};
 use crate::introduction;
 use crate::limits::Limits;
 use crate::seam::{Body, CloseReason, NetOp};
 use bytes::{Bytes, BytesMut};
-use sordini_log::Mono;
+use sordini_btree::BTreeMap;
+use sordini_log::{LogId, Mono};
 use sordini_mutant::mutant;
 use sordini_wire::frame::{FrameError, FrameSplitter};
 use sordini_wire::primitive::Str;
@@ -26,6 +28,13 @@ const EXPECT_BYTES_MIN: u32 = 8 * 1024;
 /// Longest request of somebody who has to say who it is and has not, and the most bytes of answers
 /// that wait for him.
 const STRANGER_BYTES_MAX: u32 = 64 * 1024;
+
+/// Produce, OffsetCommit and Heartbeat. They take effect in order on arrival and then only wait for
+/// a quorum, so consecutive requests of one of these APIs can share it.
+const OVERLAPPING: [i16; 3] = [0, 8, 12];
+
+/// How much is read ahead of a request that waits, so that a close is noticed meanwhile.
+const READ_AHEAD_BYTES: usize = 64 * 1024;
 
 /// What became of a request.
 #[derive(Clone, Debug)]
@@ -79,6 +88,8 @@ pub struct Session {
     software: Option<String>,
     /// When a request of this session first found no room; live while one waits for it.
     pub stalled_since: Option<Mono>,
+    /// The logs in which its records were acknowledged before their commit, since its last read.
+    pub(crate) uncommitted: BTreeMap<LogId, Option<Need>>,
     splitter: FrameSplitter,
     /// A frame that was taken out and could not be served yet.
     held: Option<Bytes>,
@@ -97,6 +108,8 @@ pub struct Session {
     is_announced: bool,
     /// Whether the incomplete frame waits for its turn to be received.
     is_queued: bool,
+    /// Whether the connection is gone, so that nothing can wait for a response.
+    is_abandoned: bool,
 }
 
 impl Session {
@@ -115,6 +128,7 @@ impl Session {
             has_produced: false,
             software: None,
             stalled_since: None,
+            uncommitted: BTreeMap::new(),
             splitter: FrameSplitter::new(limits.request_bytes_max),
             held: None,
             slots: VecDeque::new(),
@@ -125,6 +139,7 @@ impl Session {
             is_finishing: false,
             is_announced: false,
             is_queued: false,
+            is_abandoned: false,
         }
     }
 
@@ -187,6 +202,23 @@ impl Session {
         self.unsent >= max
     }
 
+    /// Whether the next request must wait for the responses to earlier ones.
+    fn waits_for_earlier(&self) -> bool {
+        let Some(last) = self.slots.back().filter(|_| !self.is_abandoned) else { return false };
+        let overlaps =
+            OVERLAPPING.contains(&last.key) && self.splitter.next_key() == Some(last.key);
+        mutant!(K15, !overlaps, false)
+    }
+
+    /// The connection has closed. Returns whether requests were waiting for earlier ones; they no
+    /// longer do, since a client that needs no response may close right after sending.
+    pub(crate) fn abandon(&mut self) -> bool {
+        let has_waiting =
+            self.held.is_none() && self.splitter.wanted() == 0 && self.waits_for_earlier();
+        self.is_abandoned = true;
+        has_waiting
+    }
+
     /// Takes bytes from the network.
     pub fn push(&mut self, bytes: BytesMut) {
         if !self.closing {
@@ -213,7 +245,7 @@ impl Session {
         }
         let frame = match self.held.take() {
             Some(held) => Some(held),
-            None if self.is_finishing => None,
+            None if self.is_finishing || self.waits_for_earlier() => None,
             None => {
                 let frame = self.splitter.next_frame().map_err(|e| greeting(&e))?;
                 self.is_announced &= frame.is_none();
@@ -322,6 +354,9 @@ impl Session {
             || self.held_until.is_some()
             || self.is_owed_enough(limits)
             || matches!(self.entry.stage, Stage::Refused)
+            || self.splitter.held() + self.splitter.wanted() > READ_AHEAD_BYTES
+                && self.splitter.next_key().is_some()
+                && self.waits_for_earlier()
     }
 
     /// The ID, API key and length of the request that is held or incomplete, unless the session
@@ -399,7 +434,7 @@ mod tests {
         let limits = Limits { unsent_bytes_max: 1000, ..Limits::default() };
         let (conn, peer) = (ConnId(1), "127.0.0.1:1".parse().expect("an address"));
         let mut session = Session::new(conn, ListenerId(0), peer, &limits);
-        session.push(BytesMut::from(&[0, 0, 0, 1, 7].repeat(5)[..]));
+        session.push(BytesMut::from(&[0, 0, 0, 2, 0, 0].repeat(5)[..]));
         let mut seqs = Vec::new();
         let mut net = Vec::new();
         while let Some((id, _)) = session.next_frame(Mono(0), &limits).expect("frames") {

@@ -5,6 +5,7 @@
 
 mod entry;
 mod intake;
+mod ordering;
 #[cfg(test)]
 pub(crate) mod tests;
 mod throttle;
@@ -201,11 +202,14 @@ impl Shard {
                 ..RequestContext::default()
             };
             let mut ctx = TurnContext { request: request_context, ..context(now, out) };
-            let served = request(&mut self.node, &mut ctx, id, &frame);
+            let is_ready = self.await_own_writes(conn, &frame, stalled_ms);
+            let is_decoded = is_ready.is_ok();
+            let served = is_ready.and_then(|()| request(&mut self.node, &mut ctx, id, &frame));
             report_denials(&mut ctx, conn, &served, &mut self.refusals);
             let client_id = ctx.request.client.id;
             let session = self.sessions.get_mut(&conn).expect("still there");
-            if session.client_id != client_id {
+            session.uncommitted.extend(ctx.request.uncommitted.into_iter().map(|log| (log, None)));
+            if is_decoded && session.client_id != client_id {
                 // It outlives the request, whose memory it would keep.
                 session.client_id = client_id.detached();
             }
@@ -474,8 +478,13 @@ impl Shard {
         }
     }
 
-    fn closed(&mut self, now: Mono, conn: ConnId) {
-        self.charge_unanswered(now, conn);
+    fn closed(&mut self, now: Now, conn: ConnId, out: &mut Outbox) {
+        if self.sessions.get_mut(&conn).is_some_and(Session::abandon) {
+            let sent = out.net.len();
+            self.serve(now, conn, out);
+            out.net.extract_if(sent.., |op| is_for(op, conn)).for_each(drop);
+        }
+        self.charge_unanswered(now.mono, conn);
         let session = self.sessions.remove(&conn);
         if let Some(until) = session.and_then(|session| session.held_until()) {
             self.held_back.remove(&(until, conn));
@@ -484,6 +493,11 @@ impl Shard {
         self.intake.remove(conn);
         self.node.forget(conn);
     }
+}
+
+fn is_for(op: &NetOp, closed: ConnId) -> bool {
+    use NetOp::{Close, Expect, ReadOff, ReadOn, Send};
+    matches!(op, Send { conn, .. } | Close { conn, .. } | Expect { conn, .. } | ReadOff { conn } | ReadOn { conn } if *conn == closed)
 }
 
 /// What a step lends that serves no request.
@@ -599,7 +613,7 @@ impl Machine for Shard {
             },
             Event::Certified { conn, subject } => self.certified(conn, &subject, out),
             Event::Closed { conn, .. } if self.sessions.contains_key(&conn) => {
-                self.closed(now.mono, conn)
+                self.closed(now, conn, out)
             }
             Event::Closed { conn, .. } => self.node.peer_closed(&mut ctx, conn),
             Event::Sent { conn, bytes } => match self.sessions.get_mut(&conn) {

@@ -437,6 +437,16 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "librdkafka producers during a leader change",
     },
     Mutant {
+        id: "K15",
+        change: "a request is executed before the earlier ones of its connection are complete",
+        known_from: "a Kafka Streams task that stops",
+    },
+    Mutant {
+        id: "K16",
+        change: "a read overtakes its connection's records that were acknowledged before the sync",
+        known_from: "any response that precedes its commit",
+    },
+    Mutant {
         id: "N01",
         change: "response order depends on hash map iteration",
         known_from: "Rust's own maps, and Go's",

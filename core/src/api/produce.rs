@@ -23,11 +23,12 @@ use super::Stop;
 use super::transactions::{self, Knows};
 use crate::acl::{Kind, Operation};
 use crate::base::{Call, Need};
+use crate::config::topic::Flush;
 use crate::metadata::{TopicId, TopicRef};
 use crate::node::{Lent, Node, TurnContext};
 use crate::partition::produce::Refusal;
 use crate::partition::queue::Asker;
-use crate::partition_answers::PartitionAnswers;
+use crate::partition_answers::{PartDone, PartitionAnswers};
 use crate::replicas::Replicas;
 use crate::replicas::append_checks::Rejection;
 pub use crate::response::produce::Produce;
@@ -41,6 +42,7 @@ use order::PipelinedBatch;
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Room};
 use sordini_marks::Mark;
+use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
 use sordini_wire::batch::validate::from_client;
 use sordini_wire::error::ErrorCode;
@@ -138,7 +140,7 @@ pub fn handle(
             None if pipelined.as_ref().is_some_and(|pipelined| pipelined.overtakes) => {
                 Some(order::refusal())
             }
-            None => append(node, ctx, call, slot, &mut place, transactional_id.is_some()),
+            None => append(node, ctx, call, slot, &mut place, acks, transactional_id.is_some()),
         };
         if let Some(pipelined) = pipelined {
             pipelined.finish(node, answer.as_ref());
@@ -315,6 +317,7 @@ fn append(
     call: Call,
     slot: usize,
     place: &mut Place,
+    acks: i16,
     has_transactional_id: bool,
 ) -> Option<PartitionResult> {
     let records = place.data.records.take().and_then(|r| r.contiguous()).unwrap_or_default();
@@ -337,10 +340,17 @@ fn append(
         return Some(unknown(no_id));
     };
     let (Lent { replicas, .. }, mut cx) = node.lend(ctx);
-    match replicas.produce(&mut cx, log, batch, Asker { id: call.id, slot }) {
-        Ok(done) => batch_result(done, call.version),
-        Err(why) => Some(rejected(why)),
+    let done = match replicas.produce(&mut cx, log, batch, Asker { id: call.id, slot }) {
+        Ok(done) => done,
+        Err(why) => return Some(rejected(why)),
+    };
+    // The setting may change while a batch waits for a worker.
+    let may_be_relaxed =
+        replicas.partition(log).config.flush == Flush::Relaxed || matches!(done, PartDone::Later);
+    if mutant!(K16, acks == 0 || may_be_relaxed, false) {
+        ctx.request.uncommitted.push(log);
     }
+    batch_result(done, call.version)
 }
 
 fn rejected(why: Rejection) -> PartitionResult {

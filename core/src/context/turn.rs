@@ -48,6 +48,8 @@ pub struct RequestContext {
     pub listener: ListenerId,
     /// Leader state that it has read, to be confirmed before the response is sent.
     pub(crate) reads: Vec<LeaderRead>,
+    /// The logs in which its records may be acknowledged before their commit.
+    pub(crate) uncommitted: Vec<LogId>,
 }
 
 /// A request has read state that only the leader of a log has.

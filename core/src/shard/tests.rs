@@ -8,6 +8,7 @@ mod coordinators;
 mod entry;
 mod kafka_suite;
 mod limits;
+mod ordering;
 mod quotas;
 mod report;
 mod scans;
@@ -56,7 +57,7 @@ const MESSAGE_TOO_LARGE: i16 = 10;
 const CONN: ConnId = ConnId(1);
 
 /// A disk that does at once what is asked, as far as these stories need it.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Files {
     dirs: BTreeSet<String>,
     files: BTreeMap<String, Vec<u8>>,
@@ -151,6 +152,7 @@ fn shard_within(limits: Limits, seed: u8) -> Shard {
 }
 
 /// A shard, its disk, and a connection to it.
+#[derive(Clone)]
 struct Rig {
     shard: Shard,
     files: Files,

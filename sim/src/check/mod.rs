@@ -132,6 +132,7 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     ("served_bytes", "fetched records pass their CRC and equal what was produced"),
     ("wire", "an independent codec can decode every response"),
     ("legal_answers", "every response is one that Kafka could give to the request"),
+    (ORDERED, "a response is never older than the one before it on its connection"),
     ("liveness", "every operation that the broker starts completes"),
     ("nothing_hidden", "responses reveal nothing that the ACLs deny"),
     ("answered_in_time", "a response that is ready is sent promptly"),
@@ -154,6 +155,8 @@ pub const ELECTIONS: &str = "few_elections";
 /// The check that compares Metadata with the replicas afterwards.
 pub const METADATA_TRUE: &str = "metadata_true";
 
+/// The check that a connection's requests are executed in order.
+pub const ORDERED: &str = "requests_ordered";
 /// The check that counts the disks behind an acknowledgement.
 pub const COPIES: &str = "enough_copies";
 /// The check of successive replica sets.

@@ -23,6 +23,7 @@ mod hostile;
 mod login;
 mod look;
 mod membership;
+mod mixed;
 mod monitor;
 mod moves;
 mod new_topics;
@@ -271,6 +272,7 @@ pub const LOADS: &[Row] = &[
     hostile::ROW,
     login::ROW,
     look::ROW,
+    mixed::ROW,
     monitor::ROW,
     moves::ROW,
     new_topics::ROW,

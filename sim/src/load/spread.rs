@@ -164,7 +164,7 @@ fn batch(ctx: &mut ClientContext<'_>, id: RecordId, wish: &Wish) -> Bytes {
 }
 
 /// What became of one record.
-fn written(
+pub(super) fn written(
     ctx: &mut ClientContext<'_>,
     asked: &Asked,
     id: RecordId,

@@ -10,8 +10,16 @@ use crate::marks::MarkSet;
 use std::fmt::Write;
 
 /// The loads that are drawn here, and not with the others.
-pub(super) const DRAWN_HERE: &[&str] =
-    &["access", "group_admin", "login", "monitor", "old_epochs", "pipelined", "resubscribe"];
+pub(super) const DRAWN_HERE: &[&str] = &[
+    "access",
+    "group_admin",
+    "login",
+    "mixed",
+    "monitor",
+    "old_epochs",
+    "pipelined",
+    "resubscribe",
+];
 
 /// Faults that end a process or a leadership, which most rare moments are sensitive to.
 const ENDINGS: &[&str] = &["power_loss", "power_loss", "process_crash", "depose", "pause"];
@@ -84,6 +92,9 @@ pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
     let has_short_journal = out.contains("journal_file_bytes = 20480");
     if !shape.is_cluster() && !shape.is_destructive && has_short_journal && chance.odds(1, 3) {
         unsynced_checkpoints(out, shape);
+    }
+    if chance.odds(1, 6) {
+        add(chance, out, shape, "mixed");
     }
     moments(&mut Chance::of(seed, Entity::World, Purpose::Moments), out, shape);
 }

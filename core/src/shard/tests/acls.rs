@@ -63,7 +63,7 @@ pub const TRANSACTION_DENIED: Denial = Denial::Code(53);
 pub struct Case {
     acl: usize,
     version: i16,
-    frame: BytesMut,
+    pub(super) frame: BytesMut,
     denial: Denial,
 }
 
@@ -129,7 +129,7 @@ fn grant(rig: &mut Rig, denied: &[(Operation, Kind)]) {
 }
 
 /// A broker with something of each kind, an administrator, and somebody who lacks some rights.
-fn broker(denied: &[(Operation, Kind)]) -> Rig {
+pub(super) fn broker(denied: &[(Operation, Kind)]) -> Rig {
     let given = [
         ("authorizer.class.name", crate::acl::authorizer::CLASS),
         ("super.users", "User:root"),
@@ -140,7 +140,9 @@ fn broker(denied: &[(Operation, Kind)]) -> Rig {
     ];
     let given = given.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     let config = BrokerConfig::new(given).expect("keys that there are");
-    let storage = StorageConfig::default();
+    // Short files, because tests make thousands of copies.
+    let mut storage = StorageConfig::default();
+    storage.journal.file_bytes = 256 << 10;
     let mut rig = Rig::of(Shard::new(config, Limits::default(), storage, [7; 32]));
     let be = |rig: &mut Rig, conn: ConnId, name: &str| {
         let session = rig.shard.sessions.get_mut(&conn).expect("it was opened");
@@ -222,7 +224,7 @@ fn unsecured() -> Rig {
 }
 
 /// All that a broker holds: its metadata, and how far its logs go.
-fn state(rig: &Rig) -> (u64, Vec<(u64, u64)>) {
+pub(super) fn state(rig: &Rig) -> (u64, Vec<(u64, u64)>) {
     let node = rig.shard.node();
     let logs = node.partitions().values().map(|part| (part.start().0, part.end().0)).collect();
     (node.metadata().digest(), logs)

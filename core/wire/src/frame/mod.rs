@@ -109,8 +109,13 @@ impl FrameSplitter {
     /// The first two bytes and the length of an incomplete frame. In a request they are its API key.
     pub fn incomplete(&self) -> Option<(i16, usize)> {
         let length = self.announced()?.ok().filter(|length| self.held < PREFIX + length)?;
+        Some((self.next_key()?, length))
+    }
+
+    /// The first two bytes behind the next length, once they have arrived: a request's API key.
+    pub fn next_key(&self) -> Option<i16> {
         let mut bytes = self.pieces.iter().flatten().skip(PREFIX);
-        Some((i16::from_be_bytes([*bytes.next()?, *bytes.next()?]), length))
+        Some(i16::from_be_bytes([*bytes.next()?, *bytes.next()?]))
     }
 
     /// Copies what it holds, so that it keeps no larger read buffer alive.
