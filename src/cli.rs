@@ -130,6 +130,7 @@ impl Cli {
     /// Runs the command.
     pub fn run(self) -> Result<()> {
         if matches!(self.command, Command::Serve(_) | Command::Dev(_) | Command::Test(_)) {
+            sordini_log::cross_check::disable();
             allocator::release_when_idle().context("cannot start a thread")?;
         }
         match self.command {
