@@ -13,7 +13,6 @@ import itertools
 import json
 import os
 import shutil
-import socket
 import subprocess
 import sys
 import threading
@@ -25,6 +24,9 @@ from pathlib import Path
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "peers"))
+from launcher import Processes, reserve_address
 
 PROGRAM, DIR = os.path.abspath(sys.argv[1]), Path(sys.argv[2]).resolve()
 BACKUPS = int(sys.argv[3]) if len(sys.argv) > 3 else 2
@@ -42,16 +44,6 @@ group.initial.rebalance.delay.ms=0
 offsets.topic.num.partitions=5
 transaction.state.log.num.partitions=5
 """
-RESERVED: list[socket.socket] = []
-
-
-def reserve() -> str:
-    """An address that only a broker of this test can bind."""
-    held = socket.socket()
-    held.bind(("127.0.0.1", 0))
-    held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    RESERVED.append(held)
-    return f"127.0.0.1:{held.getsockname()[1]}"
 
 
 def until(what: str, is_done: Callable[[], Any]) -> None:
@@ -81,13 +73,13 @@ class Cluster:
     """Nodes on the directories DIR/name/N, killed at the end of a `with` block."""
 
     def __init__(self, name: str, nodes: tuple[int, ...]) -> None:
-        self.dir, self.http = DIR / name, reserve()
-        self.listen = {node: reserve() for node in nodes}
+        self.dir, self.http = DIR / name, reserve_address()
+        self.listen = {node: reserve_address() for node in nodes}
         self.brokers = ",".join(self.listen.values())
-        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        self.processes = Processes(self.dir)
 
     def __enter__(self) -> "Cluster":
-        peers = ",".join(f"{node}@{reserve()}" for node in self.listen)
+        peers = ",".join(f"{node}@{reserve_address()}" for node in self.listen)
         self.dir.mkdir(exist_ok=True)
         env = {**os.environ, "SORDINI_COMMAND_CONFIG": str(properties("admin"))}
         for node, address in self.listen.items():
@@ -95,19 +87,14 @@ class Cluster:
             words += ["--data", self.dir / str(node), "--set", f"listeners=SASL_SSL://{address}"]
             words += ["--peers", peers] if len(self.listen) > 1 else []
             words += ["--http", self.http, "--http-token", "token"] if node == 1 else []
-            with open(self.dir / f"{node}.log", "ab") as log:
-                command = [PROGRAM, *map(str, words)]
-                self.processes[node] = subprocess.Popen(command, stdout=log, stderr=log, env=env)
+            self.processes.launch(node, [PROGRAM, *words], env)
         return self
 
     def __exit__(self, *_: object) -> None:
-        for node in list(self.processes):
-            self.kill(node)
+        self.processes.kill(*self.processes)
 
     def kill(self, node: int) -> None:
-        process = self.processes.pop(node)
-        process.kill()
-        process.wait()
+        self.processes.kill(node)
 
     def command(self, line: str, user: str = "admin", text: str = "") -> str:
         options = ["--broker", self.brokers, "--command-config", DIR / f"{user}.properties"]

@@ -1,13 +1,16 @@
 """Three nodes of Sordini that are killed in turn while a check runs."""
 
 import itertools
-import socket
 import subprocess
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "peers"))
+from launcher import Processes, reserve_address
 
 DOWN_SECONDS = 5.0
 # Long enough for leaderships to return, so that the next kill hits leaders again.
@@ -21,7 +24,6 @@ class Node:
     client: str
     peer: str
     page: str
-    process: subprocess.Popen[bytes] | None = None
 
 
 class Nodes:
@@ -36,7 +38,7 @@ class Nodes:
         self.login: list[str] = []
         # Held by a check's own commands, so that only the program under test sees a kill midway.
         self.no_kill = threading.Lock()
-        self.reserved: list[socket.socket] = []
+        self.running = Processes(home, "node-{}.log")
         self.killer: threading.Thread | None = None
         self.is_closing = threading.Event()
         self.failure: Exception | None = None
@@ -45,16 +47,8 @@ class Nodes:
     def bootstrap(self) -> str:
         return ",".join(node.client for node in self.all)
 
-    def reserve(self) -> str:
-        """An address that no other socket is given while its node is down."""
-        held = socket.socket()
-        held.bind(("127.0.0.1", 0))
-        held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        self.reserved.append(held)
-        return f"127.0.0.1:{held.getsockname()[1]}"
-
     def start(self) -> None:
-        self.all = [Node(n, self.reserve(), self.reserve(), self.reserve()) for n in (1, 2, 3)]
+        self.all = [Node(n, *(reserve_address() for _ in range(3))) for n in (1, 2, 3)]
         for node in self.all:
             self.launch(node)
         self.wait_until_healthy()
@@ -66,8 +60,7 @@ class Nodes:
         command += ["--listen", node.client]
         command += ["--config", str(self.config)] if self.config else ["--http", node.page]
         command += ["--data", str(self.home / f"node-{node.id}-data")]
-        with (self.home / f"node-{node.id}.log").open("ab") as log:
-            node.process = subprocess.Popen(command, stdout=log, stderr=log)
+        self.running.launch(node.id, command)
 
     def wait_until_healthy(self) -> None:
         command = [str(self.program), "cluster", "check", "--wait", str(RECOVERY_SECONDS)]
@@ -79,9 +72,8 @@ class Nodes:
     def without(self, node: Node) -> Iterator[None]:
         """Kills a node, and afterwards restarts it and waits until it has caught up."""
         with self.no_kill:
-            assert node.process and node.process.poll() is None, f"node {node.id} has exited"
-            node.process.kill()
-            node.process.wait()
+            self.running.check_alive()
+            self.running.kill(node.id)
             self.kills += 1
         self.say(f"node {node.id} is killed")
         yield
@@ -117,8 +109,4 @@ class Nodes:
         self.is_closing.set()
         if self.killer:
             self.killer.join()
-        for process in (node.process for node in self.all if node.process):
-            process.kill()
-            process.wait()
-        for held in self.reserved:
-            held.close()
+        self.running.kill(*self.running)

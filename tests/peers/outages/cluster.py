@@ -10,6 +10,7 @@ from typing import NamedTuple, Self
 
 import brokers
 import failover
+from launcher import Processes
 
 from . import wire
 
@@ -82,20 +83,17 @@ class Cluster:
             for node in self.nodes.values():
                 node.overrides = SORDINI_SETTINGS
         self.addresses = ",".join(node.address for node in self.nodes.values())
-        self.running: dict[int, subprocess.Popen[bytes]] = {}
+        self.running = Processes(directory)
         self.on_launch: Callable[[int, int], None] = lambda node, pid: None
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
-        for node in list(self.running):
-            self.kill(node)
+        self.running.kill(*self.running)
 
     def launch(self, node: int) -> None:
-        with (self.setup.directory / f"{node}.log").open("ab") as log:
-            command = self.nodes[node].command()
-            self.running[node] = subprocess.Popen(command, stdout=log, stderr=log)
+        self.running.launch(node, self.nodes[node].command())
         self.on_launch(node, self.running[node].pid)
 
     def start(self) -> None:
@@ -122,9 +120,7 @@ class Cluster:
             creation.wait()
 
     def kill(self, node: int) -> None:
-        process = self.running.pop(node)
-        process.kill()
-        process.wait()
+        self.running.kill(node)
 
     def terminate(self, node: int) -> None:
         self.running[node].terminate()
@@ -155,9 +151,7 @@ class Cluster:
         """Waits until `done`, or for so long. A node that exits unasked is an error."""
         deadline = time.monotonic() + seconds
         while not done():
-            for node, process in self.running.items():
-                if process.poll() is not None:
-                    raise RuntimeError(f"node {node} exited with {process.returncode}")
+            self.running.check_alive()
             if time.monotonic() > deadline:
                 return False
             time.sleep(poll)

@@ -1,12 +1,11 @@
 """Up to five nodes, which are started and stopped one by one."""
 
 import shutil
-import subprocess
 from pathlib import Path
 from typing import Any
 
+from launcher import Processes, reserve_address
 from soak import cluster as soak
-from soak.network import HOST, reserve
 from soak.security import Security
 
 NODES = (1, 2, 3, 4, 5)
@@ -17,11 +16,11 @@ TIMEOUT = 300
 class Cluster(soak.Cluster):
     def __init__(self, directory: Path, program: str, security: Security) -> None:
         self.directory, self.program, self.security = directory, program, security
-        self.listen = {node: f"{HOST}:{reserve()}" for node in NODES}
-        self.peer = {node: f"{HOST}:{reserve()}" for node in NODES}
-        self.http = {node: f"{HOST}:{reserve()}" for node in NODES}
+        self.listen = {node: reserve_address() for node in NODES}
+        self.peer = {node: reserve_address() for node in NODES}
+        self.http = {node: reserve_address() for node in NODES}
         self.addresses = ",".join(self.listen.values())
-        self.running = {}
+        self.running = Processes(directory)
         # The members, each with the options by which it finds the others.
         self.options: dict[int, list[str]] = {}
 
@@ -48,17 +47,13 @@ class Cluster(soak.Cluster):
             command += ["--listen", self.listen[node], "--http", self.http[node]]
             command += ["--data", self.data(node)]
             command += [f"--set={setting}" for setting in soak.SETTINGS + self.security.broker]
-            with (self.directory / f"{node}.log").open("ab") as log:
-                self.running[node] = subprocess.Popen(command, stdout=log, stderr=log)
+            self.running.launch(node, command)
 
     def stop(self, node: int) -> None:
-        self.running[node].terminate()
-        self.await_exit(node)
+        self.running.stop(node, timeout=TIMEOUT)
 
     def await_exit(self, node: int) -> None:
-        if code := self.running[node].wait(TIMEOUT):
-            raise RuntimeError(f"node {node} exited with {code}: see {node}.log")
-        del self.running[node]
+        self.running.await_exit(node, TIMEOUT)
 
     def destroy(self) -> None:
         self.kill(*self.running)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from failover import ROOT
-from soak.network import HOST, reserve
+from launcher import reserve_address
 
 TIMEOUT = 120
 CONFIG = """global: {scrape_interval: 3s, evaluation_interval: 1s}
@@ -22,7 +22,7 @@ scrape_configs:
 
 class Prometheus:
     def __init__(self, directory: Path, program: str) -> None:
-        self.directory, self.address = directory, f"{HOST}:{reserve()}"
+        self.directory, self.address = directory, reserve_address()
         directory.mkdir()
         rules = (ROOT / "package/alerts.yml").read_text()
         (directory / "alerts.yml").write_text(re.sub(r"(?m)^( +for): .*", r"\1: 4s", rules))

@@ -6,9 +6,10 @@ from pathlib import Path
 from typing import Any
 
 import failover
+from launcher import HOST, Processes, reserve, reserve_address
 
 from .audit import PARTITIONS, TOPICS
-from .network import HOST, Relay, reserve
+from .network import Relay
 from .security import Security
 
 NODES = (1, 2, 3)
@@ -29,11 +30,11 @@ class Cluster(failover.Cluster):
 
     def __init__(self, directory: Path, program: str, security: Security) -> None:
         self.directory, self.program, self.security = directory, program, security
-        self.listen = {node: f"{HOST}:{reserve()}" for node in NODES}
+        self.listen = {node: reserve_address() for node in NODES}
         self.addresses = ",".join(self.listen.values())
         self.ports = {node: reserve() for node in NODES}
         self.relays = {(a, b): Relay(self.ports[b]) for a, b in itertools.permutations(NODES, 2)}
-        self.running: dict[int, subprocess.Popen[bytes]] = {}
+        self.running = Processes(directory)
 
     def command(self, *words: str) -> list[str]:
         return [*super().command(*words), *self.security.command]
@@ -57,8 +58,7 @@ class Cluster(failover.Cluster):
             command = [self.program, "serve", "--node", str(node), "--peers", peers]
             command += ["--listen", self.listen[node], "--data", str(self.directory / str(node))]
             command += [f"--set={setting}" for setting in SETTINGS + self.security.broker]
-            with (self.directory / f"{node}.log").open("ab") as log:
-                self.running[node] = subprocess.Popen(command, stdout=log, stderr=log)
+            self.running.launch(node, command)
 
     def provision(self) -> None:
         """Creates the topics, and the user of a secured cluster."""
@@ -74,24 +74,16 @@ class Cluster(failover.Cluster):
             self.ask("acl", "add", user, "alter-configs", "--group=soak-*")
 
     def check_alive(self) -> None:
-        for node, process in self.running.items():
-            if process.poll() is not None:
-                raise RuntimeError(f"node {node} exited with {process.returncode}: see {node}.log")
+        self.running.check_alive()
 
     def kill(self, *nodes: int) -> None:
-        processes = [self.running.pop(node) for node in nodes]
-        for process in processes:
-            process.kill()
-        for process in processes:
-            process.wait()
+        self.running.kill(*nodes)
 
     def check_directories(self) -> None:
         """Stops the nodes in order, and runs `sordini check` on what they leave."""
         self.check_alive()
-        for process in self.running.values():
-            process.terminate()
-        for node, process in self.running.items():
-            if process.wait(60) != 0:
-                raise RuntimeError(f"node {node} stopped with {process.returncode}: see {node}.log")
+        nodes = list(self.running)
+        self.running.stop(*nodes, timeout=60)
+        for node in nodes:
             command = [self.program, "check", str(self.directory / str(node))]
             subprocess.run(command, text=True, check=True, capture_output=True)

@@ -1,20 +1,10 @@
 """Loopback relays between nodes, so that links can be cut without root."""
 
-import atexit
 import socket
 import threading
 from contextlib import suppress
 
-HOST = "127.0.0.1"
-
-
-def reserve() -> int:
-    """A port that stays ours while its node is down: bound, but never listening."""
-    held = socket.socket()
-    held.bind((HOST, 0))
-    held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    atexit.register(held.close)
-    return int(held.getsockname()[1])
+from launcher import HOST
 
 
 def shut(*sockets: socket.socket) -> None:
