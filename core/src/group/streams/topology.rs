@@ -6,7 +6,10 @@ use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::message::streams_group_heartbeat::{CopartitionGroup, Subtopology, TopicInfo};
 use sordini_wire::primitive::Str;
 
-/// Deriving partition counts takes the square of the first, and assigning is linear in the second.
+#[cfg(test)]
+mod tests;
+
+/// These bound the work of deriving partition counts, and of assigning.
 const SUBTOPOLOGIES_MAX: usize = 1000;
 const TASKS_MAX: usize = 100_000;
 /// Topics that a status names.
@@ -92,7 +95,7 @@ pub fn check(subtopologies: &[Subtopology]) -> Result<(), String> {
     }
     let sources = subtopologies.iter().flat_map(|subtopology| &subtopology.source_topics);
     let mut counts = sources.map(|name| (name.clone(), 1)).collect();
-    derive_repartitions(subtopologies, &mut counts);
+    derive_repartitions(&in_kafkas_order(subtopologies), &mut counts);
     match subtopologies.iter().flat_map(inputs).find(|name| !counts.contains_key(*name)) {
         Some(name) => Err(format!(
             "The partition count of {name} cannot be derived: no subtopology writes it, or only \
@@ -126,8 +129,11 @@ impl Layout {
         }
         let mut counts =
             sources.iter().filter_map(|n| Some(((*n).clone(), existing(n)?))).collect();
-        derive_repartitions(subtopologies, &mut counts);
-        copartition(subtopologies, &mut counts)?;
+        let ordered = in_kafkas_order(subtopologies);
+        derive_repartitions(&ordered, &mut counts);
+        let kept = kept(&ordered, &existing);
+        counts.extend(kept.clone());
+        copartition(&ordered, &kept, &mut counts)?;
         let mut internal: BTreeMap<&Str, &TopicInfo> = BTreeMap::new();
         for subtopology in subtopologies {
             let tasks = most(inputs(subtopology), &counts).unwrap_or(0);
@@ -170,52 +176,89 @@ fn most<'a>(names: impl Iterator<Item = &'a Str>, counts: &BTreeMap<Str, i32>) -
     names.filter_map(|name| counts.get(name).copied()).max()
 }
 
-/// A repartition topic gets its own count, or the largest among the inputs of its first writer.
-fn derive_repartitions(subtopologies: &[Subtopology], counts: &mut BTreeMap<Str, i32>) {
-    counts.extend(fixed(subtopologies));
-    let mut readers: BTreeMap<&Str, Vec<&Subtopology>> = BTreeMap::new();
-    for subtopology in subtopologies {
-        inputs(subtopology).for_each(|name| readers.entry(name).or_default().push(subtopology));
+/// Derived counts depend on the order of the subtopologies. Kafka's is that of a Java `HashMap` by
+/// their IDs, which Kafka Streams fills in numeric order.
+fn in_kafkas_order(subtopologies: &[Subtopology]) -> Vec<&Subtopology> {
+    let buckets = (subtopologies.len() * 4).div_ceil(3).next_power_of_two().max(16) as u32;
+    let mut ordered: Vec<&Subtopology> = subtopologies.iter().collect();
+    ordered.sort_by_cached_key(|subtopology| {
+        let id = &subtopology.subtopology_id;
+        let hash = id.encode_utf16().fold(0u32, |h, c| h.wrapping_mul(31).wrapping_add(c.into()));
+        ((hash ^ (hash >> 16)) % buckets, id.len(), id.clone())
+    });
+    ordered
+}
+
+/// A repartition topic gets its own count, or the largest among the inputs of its first writer that
+/// are known by then. Kafka makes passes over all subtopologies; here a pass has only those that
+/// have got an input.
+fn derive_repartitions(ordered: &[&Subtopology], counts: &mut BTreeMap<Str, i32>) {
+    counts.extend(fixed(ordered));
+    let mut readers: BTreeMap<&Str, Vec<usize>> = BTreeMap::new();
+    for (index, subtopology) in ordered.iter().enumerate() {
+        inputs(subtopology).for_each(|name| readers.entry(name).or_default().push(index));
     }
-    // Breadth first, so each subtopology is visited once an input is known.
-    let mut queue: std::collections::VecDeque<&Subtopology> = subtopologies.iter().collect();
-    let mut done = BTreeSet::new();
-    while let Some(subtopology) = queue.pop_front() {
-        if done.contains(&subtopology.subtopology_id) {
+    let mut visits: BTreeSet<(usize, usize)> = (0..ordered.len()).map(|index| (0, index)).collect();
+    let mut is_done = vec![false; ordered.len()];
+    while let Some((pass, index)) = visits.pop_first() {
+        if is_done[index] {
             continue;
         }
-        let Some(count) = most(inputs(subtopology), counts) else { continue };
-        done.insert(&subtopology.subtopology_id);
-        for sink in &subtopology.repartition_sink_topics {
+        let Some(count) = most(inputs(ordered[index]), counts) else { continue };
+        is_done[index] = true;
+        for sink in &ordered[index].repartition_sink_topics {
             counts.entry(sink.clone()).or_insert(count);
-            queue.extend(readers.remove(sink).into_iter().flatten());
+            let readers = readers.remove(sink).into_iter().flatten();
+            visits.extend(readers.map(|reader| (pass + usize::from(reader < index), reader)));
         }
     }
 }
 
 /// The repartition topics whose partition counts the application has set.
-fn fixed(subtopologies: &[Subtopology]) -> BTreeMap<Str, i32> {
+fn fixed(subtopologies: &[&Subtopology]) -> BTreeMap<Str, i32> {
     let all = subtopologies.iter().flat_map(|subtopology| &subtopology.repartition_source_topics);
     all.filter(|t| t.partitions > 0).map(|t| (t.name.clone(), t.partitions)).collect()
 }
 
+/// The other repartition topics that keep a count, however it was derived: those that exist, and
+/// those that were deleted while the changelog of their reader stayed.
+fn kept(
+    subtopologies: &[&Subtopology],
+    existing: &dyn Fn(&Str) -> Option<i32>,
+) -> BTreeMap<Str, i32> {
+    let (fixed, mut kept) = (fixed(subtopologies), BTreeMap::new());
+    for subtopology in subtopologies {
+        let is_open = |name: &Str| existing(name).is_none() && !fixed.contains_key(name);
+        let changelog = subtopology.state_changelog_topics.iter().find_map(|t| existing(&t.name));
+        let tasks = changelog.filter(|_| inputs(subtopology).all(is_open));
+        let names = subtopology.repartition_source_topics.iter().map(|topic| &topic.name);
+        let names = names.filter(|name| !fixed.contains_key(*name));
+        kept.extend(names.filter_map(|name| Some((name.clone(), existing(name).or(tasks)?))));
+    }
+    kept
+}
+
 /// Gives the topics of each copartition group one count. Only derived counts can yield.
 fn copartition(
-    subtopologies: &[Subtopology],
+    ordered: &[&Subtopology],
+    kept: &BTreeMap<Str, i32>,
     counts: &mut BTreeMap<Str, i32>,
 ) -> Result<(), Problem> {
-    let fixed = fixed(subtopologies);
-    for subtopology in subtopologies {
+    let fixed = fixed(ordered);
+    // In Kafka, a count that is set anywhere in the topology decides a join of derived topics.
+    let chosen = fixed.values().next().copied().filter(|one| fixed.values().all(|n| n == one));
+    for subtopology in ordered {
         for group in &subtopology.copartition_groups {
             let (sources, repartitioned) = members(subtopology, group).unwrap_or_default();
-            let set = repartitioned.iter().filter(|name| fixed.contains_key(**name));
-            let set: Vec<&Str> = sources.iter().chain(set).copied().collect();
+            let is_set = |name: &&&Str| fixed.contains_key(**name) || kept.contains_key(**name);
+            let set: Vec<&Str> =
+                sources.iter().chain(repartitioned.iter().filter(is_set)).copied().collect();
             let count = most(set.iter().copied(), counts);
             if set.iter().any(|name| counts.get(*name).copied() != count) {
                 let why = format!("Topics {} are joined, but differ in partitions.", summary(&set));
                 return Err(incorrect(why));
             }
-            if let Some(count) = count.or(most(repartitioned.iter().copied(), counts)) {
+            if let Some(count) = count.or(chosen).or(most(repartitioned.iter().copied(), counts)) {
                 counts.extend(repartitioned.into_iter().map(|name| (name.clone(), count)));
             }
         }
