@@ -5,7 +5,7 @@
 //! 6: topics by id (KIP-1319); GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH, which were ILLEGAL_GENERATION.
 //!
 //! Answered when they are durable. Refused: all of a request whose producer or member has been
-//! replaced; per partition an unknown one, and too much metadata.
+//! replaced, or that names a share group; per partition an unknown one, and too much metadata.
 
 use super::offset_commit::{check, named_topics};
 use super::transactions::{Knows, join};
@@ -150,14 +150,14 @@ fn commit(
     };
     let group = &request.group_id;
     let done = node.coordinate(ctx, group, |groups, turn| {
-        groups.commit_later(turn, group, who, producer, commits)
+        (groups.commit_later(turn, group, who, producer, commits), groups.is_share_group(group))
     });
     Ok(match done {
-        Ok((Ok(()), need)) => Ok(need.into()),
-        Ok((Err(Refusal::NotFound | Refusal::StaleEpoch), _)) if version < BY_ID => {
+        Ok(((Ok(()), _), need)) => Ok(need.into()),
+        Ok(((Err(Refusal::NotFound | Refusal::StaleEpoch), false), _)) if version < BY_ID => {
             Err(ErrorCode::ILLEGAL_GENERATION)
         }
-        Ok((Err(why), _)) | Err(why) => Err(why.into()),
+        Ok(((Err(why), _), _)) | Err(why) => Err(why.into()),
     })
 }
 

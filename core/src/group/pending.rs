@@ -8,7 +8,7 @@
 
 use super::offsets::{Commit, Committer};
 use super::saved::{Change, ENTRY_BYTES};
-use super::{Groups, Refusal, Turn};
+use super::{Groups, Members, Refusal, Turn};
 use crate::txn::Producer;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_mutant::mutant;
@@ -128,6 +128,9 @@ impl Groups {
         producer: Producer,
         commits: Vec<Commit>,
     ) -> Result<(), Refusal> {
+        if self.is_share_group(group) {
+            return Err(Refusal::NotFound);
+        }
         // Who says nothing of itself is known by its transaction alone.
         let is_named = !who.member.is_empty() || who.instance.is_some() || who.generation >= 0;
         if is_named {
@@ -145,6 +148,11 @@ impl Groups {
             self.pending.add(producer.id, group.detached(), change);
         }
         Ok(())
+    }
+
+    /// Whether the ID is that of a share group, which has no committed offsets.
+    pub fn is_share_group(&self, group: &str) -> bool {
+        self.groups.get(group).is_some_and(|group| matches!(group.members, Members::Share(_)))
     }
 
     /// Takes a record of a transaction out of the log.

@@ -143,6 +143,20 @@ impl Rig {
 }
 
 #[test]
+fn a_transaction_that_commits_to_a_share_group_gets_group_id_not_found() {
+    use sordini_wire::message::share_group_heartbeat::*;
+    let mut rig = Rig::with_groups(&[]);
+    let join = ShareGroupHeartbeatRequest {
+        group_id: "g".into(),
+        member_id: "a".into(),
+        subscribed_topic_names: Some(vec!["t".into()]),
+        ..Default::default()
+    };
+    assert_eq!(rig.ask::<_, ShareGroupHeartbeatResponse>(&join, 1).error_code, 0);
+    assert_eq!(rig.commit_in_transaction(None), 69, "GROUP_ID_NOT_FOUND");
+}
+
+#[test]
 fn the_first_response_describes_an_auto_created_topic() {
     let mut rig = Rig::configured(&[("offsets.topic.num.partitions", "3")]);
     for (name, partitions) in [("fresh", 1), ("__consumer_offsets", 3)] {
