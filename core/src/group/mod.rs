@@ -21,6 +21,7 @@ mod conns;
 pub mod consumer;
 pub mod describe;
 mod expire;
+pub mod kafka;
 mod liveness;
 pub mod offsets;
 pub mod pending;
@@ -216,6 +217,7 @@ impl Draft<'_, '_> {
     /// Applies a change and remembers its record for the log.
     fn put(&mut self, change: Change) {
         self.pending.outdate(self.id, &change);
+        self.turn.records.extend(kafka::preceding(self.id, self.saved, &change));
         self.turn.records.push(change.record(self.id));
         self.apply(change);
     }
@@ -339,6 +341,7 @@ impl Members {
             let epoch = self.epoch(draft.saved);
             streams::end(draft);
             *self = Members::Classic(Classic::after(draft, epoch));
+            kafka::move_offsets(draft);
         }
     }
 

@@ -160,6 +160,15 @@ impl Rig {
         }
     }
 
+    /// The successful responses to JoinGroup so far. All other responses are dropped.
+    pub fn take_joined(&mut self) -> Vec<JoinGroupResponse> {
+        let joined = |answer: Answer| match answer.reply {
+            Reply::Join { done, .. } => done.ok(),
+            Reply::Sync(_) => None,
+        };
+        std::mem::take(&mut self.answers).into_values().filter_map(joined).collect()
+    }
+
     /// Fetches the assignment; the leader gives everybody his own id as a part.
     fn syncs(&mut self, joined: &JoinGroupResponse) -> u64 {
         let call = self.call(5);

@@ -128,6 +128,7 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     ("no_conflict", "no node finds a peer's directory or messages in conflict with its own state"),
     ("wrong_disk_refused", "another node's disk is rejected unchanged, and a stale copy is fenced"),
     ("levels_kept", "a node is sent and stores nothing above its feature level"),
+    ("kafka_loads", "Kafka's rules for loading groups accept every record in __consumer_offsets"),
     ("cordon_obeyed", "a node that is cordoned or being decommissioned gets no new replica"),
     ("served_bytes", "fetched records pass their CRC and equal what was produced"),
     ("wire", "an independent codec can decode every response"),

@@ -106,6 +106,7 @@ impl World {
         let scenario = std::sync::Arc::clone(&self.scenario);
         self.marks.count(Mark::TailLost, check::lost_tail(&self.ledger, &views));
         check::all(&scenario.checks, &self.ledger, &views, &mut self.looks)?;
+        self.clone().audit_group_records()?;
         self.audit_share_resets()?;
         self.audit_tombstones()
     }

@@ -23,6 +23,7 @@
 //! | `audit` | an auditor who reads everything through the wire |
 //! | `census`, `auditor` | the same for transactions, tables, offsets and settings |
 //! | `share_audit`, `streams_audit` | last members, who must get every record and every task |
+//! | `kafka_audit` | the records of groups against Kafka's rules for loading them |
 //! | `index_audit` | index files against their segments |
 //! | `idle_audit` | what an idle node must have let go |
 //! | `journal_audit` | seals, and the report of a corrupt commit batch |
@@ -60,6 +61,7 @@ mod held;
 mod idle_audit;
 mod index_audit;
 mod journal_audit;
+mod kafka_audit;
 mod levels;
 mod net;
 mod node;

@@ -317,7 +317,7 @@ impl World {
             Some(found) => {
                 Err(Failure::new(CHECK, format!("{name} was deleted, but has {found:?}")))
             }
-            None => Ok(()),
+            None => fork.audit_group_records(),
         }
     }
 }

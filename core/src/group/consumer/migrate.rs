@@ -10,6 +10,7 @@ use super::saved::{Change, Held, HeldParts, Parts, Progress};
 use super::{Consumers, Refused, common_protocols, is_classic, plain, put};
 use crate::group::classic::Classic;
 use crate::group::{Change as GroupChange, Draft, Members, Refusal};
+use sordini_btree::BTreeSet;
 use sordini_wire::primitive::Str;
 use sordini_wire::record::group::subscription::{ConsumerProtocolAssignment, TopicPartition};
 use sordini_wire::record::group::{
@@ -71,7 +72,13 @@ impl Consumers {
             };
             put(draft, Change::TargetEpoch(Some(target)));
         }
-        for Mover { id, said, parts } in movers {
+        let mut taken = BTreeSet::new();
+        for Mover { id, said, mut parts } in movers {
+            // A custom assignor can give a partition to several members, which Kafka cannot load.
+            parts.retain(|topic, parts| {
+                parts.retain(|part| taken.insert((*topic, *part)));
+                !parts.is_empty()
+            });
             let assigned = parts.iter().map(|(topic, parts)| {
                 (*topic, parts.iter().map(|part| (*part, generation)).collect())
             });

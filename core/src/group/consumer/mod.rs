@@ -238,7 +238,8 @@ fn forget(draft: &mut Draft<'_, '_>, id: &Str) {
     let saved = &draft.saved.consumer;
     let held = saved.held.contains_key(id);
     let (target, said) = (saved.targets.contains_key(id), saved.members.contains_key(id));
-    if held {
+    // Kafka deletes no member before its assignment, even if it has none.
+    if held || said {
         put(draft, Change::Held { member: id.clone(), held: None });
     }
     if target {

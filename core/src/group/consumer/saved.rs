@@ -60,7 +60,7 @@ pub const AWAY: i32 = -2;
 
 impl Held {
     /// Everything that nobody else may have.
-    fn parts(&self) -> impl Iterator<Item = (Uuid, i32)> {
+    pub(in crate::group) fn parts(&self) -> impl Iterator<Item = (Uuid, i32)> {
         let all = self.assigned.iter().chain(&self.revoking);
         all.flat_map(|(topic, parts)| parts.keys().map(|part| (*topic, *part)))
     }
@@ -215,18 +215,22 @@ impl Saved {
         members.chain(matches).chain(group).chain(targets).chain(target).chain(held)
     }
 
-    /// The changes that forget all of it.
+    /// The changes that forget all of it, in the order that Kafka requires. Kafka also wants the
+    /// tombstones of assignments and of a target epoch that were never stored.
     pub fn ends(&self) -> Vec<Change> {
-        let end = |change: Change| match change {
-            Change::Epoch(_) => Change::Epoch(None),
-            Change::TargetEpoch(_) => Change::TargetEpoch(None),
-            Change::Member { id, .. } => Change::Member { id, said: None },
-            Change::Target { member, .. } => Change::Target { member, parts: None },
-            Change::Held { member, .. } => Change::Held { member, held: None },
-            Change::Matches { pattern, .. } => Change::Matches { pattern, found: None },
-        };
-        let mut ends: Vec<Change> = self.changes().map(end).collect();
-        ends.reverse();
+        if self.is_empty() {
+            return Vec::new();
+        }
+        let holders: BTreeSet<&Str> = self.held.keys().chain(self.members.keys()).collect();
+        let mut ends = Vec::new();
+        ends.extend(holders.into_iter().map(|m| Change::Held { member: m.clone(), held: None }));
+        ends.extend(self.targets.keys().map(|m| Change::Target { member: m.clone(), parts: None }));
+        ends.push(Change::TargetEpoch(None));
+        ends.extend(self.members.keys().map(|id| Change::Member { id: id.clone(), said: None }));
+        ends.extend(
+            self.matches.keys().map(|p| Change::Matches { pattern: p.clone(), found: None }),
+        );
+        ends.push(Change::Epoch(None));
         ends
     }
 }

@@ -68,6 +68,10 @@ impl Saved {
         let assigned = self.assignments.iter();
         let assigned =
             assigned.map(|(k, v)| Change::Assignment(k.clone(), keeps.then(|| v.clone())));
+        // Kafka deletes no member before its assignment, even if it has none.
+        let unassigned =
+            self.members.keys().filter(|k| !keeps && !self.assignments.contains_key(*k));
+        let assigned = assigned.chain(unassigned.map(|k| Change::Assignment(k.clone(), None)));
         let members = self.members.iter();
         let members = members.map(|(k, v)| Change::Member(k.clone(), keeps.then(|| v.clone())));
         let group = self.group.iter().map(|v| Change::Group(keeps.then(|| v.clone())));

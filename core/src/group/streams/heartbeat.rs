@@ -192,6 +192,10 @@ fn member(known: Option<&Stored<Member>>, client: &Client, request: &Request) ->
     let known = known.map_or(nobody, |known| (**known).clone());
     // A join says everything, so a member can also drop its endpoint.
     let endpoint = known.user_endpoint.filter(|_| request.member_epoch != JOINS);
+    // Kafka cannot load a member that has a tag twice.
+    let mut keys = sordini_btree::BTreeSet::new();
+    let tags = request.client_tags.as_ref();
+    let tags = tags.map(|all| all.iter().filter(|tag| keys.insert(&tag.key)).cloned().collect());
     Member {
         instance_id: request.instance_id.clone().or(known.instance_id),
         rack_id: request.rack_id.clone().or(known.rack_id),
@@ -204,7 +208,7 @@ fn member(known: Option<&Stored<Member>>, client: &Client, request: &Request) ->
         topology_epoch: request.topology.as_ref().map_or(known.topology_epoch, |t| t.epoch),
         process_id: request.process_id.clone().unwrap_or(known.process_id),
         user_endpoint: request.user_endpoint.clone().or(endpoint),
-        client_tags: request.client_tags.clone().unwrap_or(known.client_tags),
+        client_tags: tags.unwrap_or(known.client_tags),
         ..Default::default()
     }
 }

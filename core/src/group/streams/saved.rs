@@ -2,7 +2,7 @@
 
 use crate::base::Record;
 use crate::group::stored::{Stored, record, set, sizes};
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::primitive::{Bytes, Str};
 use sordini_wire::record::group::{
     GroupRecordKey, StreamsGroupCurrentMemberAssignmentKey as CurrentKey,
@@ -82,16 +82,30 @@ impl Saved {
 
     /// The changes that would store all of it, or with `keeps` false delete it.
     pub fn changes(&self, keeps: bool) -> Vec<Change> {
-        fn kept<V: Clone>(keeps: bool, value: &V) -> Option<V> {
-            keeps.then(|| value.clone())
+        if !keeps {
+            return self.ends();
         }
         let mut all = Vec::new();
-        all.extend(self.current.iter().map(|(id, v)| Change::Current(id.clone(), kept(keeps, v))));
-        all.extend(self.targets.iter().map(|(id, v)| Change::Target(id.clone(), kept(keeps, v))));
-        all.extend(self.members.iter().map(|(id, v)| Change::Member(id.clone(), kept(keeps, v))));
-        all.extend(self.target.iter().map(|v| Change::TargetEpoch(kept(keeps, v))));
-        all.extend(self.topology.iter().map(|v| Change::Topology(kept(keeps, v))));
-        all.extend(self.group.iter().map(|v| Change::Group(kept(keeps, v))));
+        all.extend(self.current.iter().map(|(id, v)| Change::Current(id.clone(), Some(v.clone()))));
+        all.extend(self.targets.iter().map(|(id, v)| Change::Target(id.clone(), Some(v.clone()))));
+        all.extend(self.members.iter().map(|(id, v)| Change::Member(id.clone(), Some(v.clone()))));
+        all.extend(self.target.iter().map(|v| Change::TargetEpoch(Some(v.clone()))));
+        all.extend(self.topology.iter().map(|v| Change::Topology(Some(v.clone()))));
+        all.extend(self.group.iter().map(|v| Change::Group(Some(v.clone()))));
+        all
+    }
+
+    /// Kafka also wants the tombstones of assignments and of a target epoch that were never stored.
+    fn ends(&self) -> Vec<Change> {
+        if self.is_empty() {
+            return Vec::new();
+        }
+        let assigned: BTreeSet<&Str> = self.current.keys().chain(self.members.keys()).collect();
+        let mut all = Vec::new();
+        all.extend(assigned.into_iter().map(|id| Change::Current(id.clone(), None)));
+        all.extend(self.targets.keys().map(|id| Change::Target(id.clone(), None)));
+        all.extend(self.members.keys().map(|id| Change::Member(id.clone(), None)));
+        all.extend([Change::TargetEpoch(None), Change::Topology(None), Change::Group(None)]);
         all
     }
 }
