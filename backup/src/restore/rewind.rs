@@ -352,7 +352,9 @@ fn losses(
     }
     if compacted.remove(OFFSETS_TOPIC) {
         notes.push(
-            "committed offsets were compacted since that point, so some groups may have none"
+            "committed offsets were compacted since that point, so some groups may have none. A \
+             share group without a start offset skips its backlog by default: before its members \
+             start, check `sordini group describe`, and run `sordini group reset --share`"
                 .into(),
         );
     }
