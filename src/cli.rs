@@ -7,8 +7,8 @@ use crate::sim;
 #[cfg(feature = "test-broker")]
 use crate::test_broker;
 use crate::{
-    acl, allocator, backup, bench, check, cluster, consume, dev, dump, group, health, import,
-    produce, serve, topic, user, watch,
+    acl, allocator, backup, bench, check, cluster, consume, dev, dump, export, group, health,
+    import, produce, serve, topic, user, watch,
 };
 use anyhow::{Context, Result};
 use clap::{CommandFactory, Parser, Subcommand};
@@ -95,6 +95,9 @@ enum Command {
     /// Import the topics, records and consumer groups of a stopped Kafka node
     #[command(after_help = IMPORT_EXAMPLES)]
     Import(import::ImportArgs),
+    /// Write the groups and offsets of a stopped broker as segments for Kafka
+    #[command(after_help = EXPORT_EXAMPLES)]
+    ExportGroups(export::ExportArgs),
     /// Run the deterministic simulator: inject faults, replay and minimize failures
     #[cfg(feature = "sim")]
     #[command(subcommand, after_help = SIM_EXAMPLES)]
@@ -156,6 +159,7 @@ impl Cli {
             Command::Backup(args) => backup::run(&args),
             Command::Restore(args) => backup::restore::run(&args),
             Command::Import(args) => import::run(&args),
+            Command::ExportGroups(args) => export::run(&args),
             #[cfg(feature = "sim")]
             Command::Sim(_) => unreachable!("it has exit codes of its own, see `Cli::sim`"),
             #[cfg(not(feature = "sim"))]
@@ -343,6 +347,13 @@ Examples:
   sordini restore /mnt/backup/sordini --until 2026-11-20T18:00:00Z
   sordini restore /mnt/backup/sordini --until -2h
   sordini restore /mnt/backup/sordini --offset orders-0=1234 --offset orders-1=987";
+
+const EXPORT_EXAMPLES: &str = "\
+Examples:
+  sordini export-groups /var/lib/sordini --output groups
+
+The data directory is only read. Each group keeps its type and offsets, and its members join again.
+The result replaces the segments of __consumer_offsets in a stopped Kafka; see docs/moving.md.";
 
 const IMPORT_EXAMPLES: &str = "\
 Examples:

@@ -13,6 +13,7 @@
 //! | [`dump`], [`check`] | a data directory, printed and verified |
 //! | [`backup`] | a running broker's data, copied, and put back |
 //! | [`mod@import`] | what a stopped Kafka node has, into a data directory |
+//! | [`export`] | the groups of a stopped broker, for Kafka |
 //! | [`private`] | file modes of what those commands write |
 //! | [`sim`] | the simulator: scenarios, swarms, replays |
 //! | [`health`] | whether a broker answers |
@@ -38,6 +39,7 @@ mod consume;
 mod cpu;
 mod dev;
 mod dump;
+mod export;
 mod group;
 mod health;
 mod import;

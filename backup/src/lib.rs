@@ -9,6 +9,7 @@
 //! | [`cluster`] | backs up a cluster over the Kafka protocol |
 //! | [`restore`] | makes a data directory of a backup, an object store, or stopped nodes |
 //! | [`import`] | makes one of Kafka's log directories; has the writer that `restore` shares |
+//! | [`export`] | writes the groups of stopped nodes for Kafka |
 //! | [`host`], [`disk`] | what the caller supplies |
 //!
 //! The tools remove only directories that they have recorded as theirs, and never write to a file
@@ -19,6 +20,7 @@
 mod bucket;
 pub mod cluster;
 pub mod disk;
+pub mod export;
 pub mod host;
 pub mod import;
 mod owned;

@@ -117,6 +117,24 @@ impl Commits {
         batches
     }
 
+    /// The committed offsets.
+    pub fn committed(&self) -> impl Iterator<Item = (&Key, &OffsetCommitValue)> {
+        self.latest.iter().filter_map(|(key, (_, committed))| Some((key, committed.as_ref()?)))
+    }
+
+    /// What open transactions can still commit, with their producer IDs, in the order of the log.
+    pub fn pending(&self) -> impl Iterator<Item = (i64, &Key, &OffsetCommitValue)> {
+        let mut all = BTreeMap::new();
+        for (producer, commits) in &self.pending {
+            for (key, (at, committed)) in commits {
+                let is_last = self.latest.get(key).is_none_or(|known| known.0 < *at);
+                let committed = committed.as_ref().filter(|_| is_last);
+                all.extend(committed.map(|committed| (*at, (*producer, key, committed))));
+            }
+        }
+        all.into_values()
+    }
+
     /// The groups that have an offset which was committed before this time.
     pub fn older_than(&self, time_ms: i64) -> Vec<String> {
         let is_old =

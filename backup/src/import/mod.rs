@@ -7,7 +7,7 @@
 //! checkpoint names the new logs as deleted, so that the next start removes what was copied.
 
 pub(crate) mod batches;
-mod groups;
+pub(crate) mod groups;
 pub(crate) mod kafka;
 pub(crate) mod log;
 pub(crate) mod metadata;

@@ -34,9 +34,9 @@ use std::path::{Path, PathBuf};
 const PRODUCER_IDS_SKIPPED: i64 = 1 << 40;
 
 /// What is restored.
-struct Found {
-    metadata: Metadata,
-    logs: BTreeMap<(TopicId, u32), KafkaLog>,
+pub(crate) struct Found {
+    pub metadata: Metadata,
+    pub logs: BTreeMap<(TopicId, u32), KafkaLog>,
     node: Option<NodeId>,
     origin: Origin,
     /// Only its locks and notes are set.
@@ -78,7 +78,7 @@ pub fn run_with(
             backup(host, dir)?
         }
         dirs => {
-            let mut found = directories(host, dirs)?;
+            let mut found = stopped_nodes(host, dirs)?;
             history::attach(host, &mut found, access)?;
             found
         }
@@ -160,7 +160,7 @@ fn first_node(metadata: &Metadata) -> Option<NodeId> {
 }
 
 /// The newest metadata, and the most complete replica of each partition.
-fn directories(host: &dyn Host, paths: &[PathBuf]) -> Result<Found> {
+pub(crate) fn stopped_nodes(host: &dyn Host, paths: &[PathBuf]) -> Result<Found> {
     let (mut source, mut dirs) = (Source::default(), Vec::<Directory>::new());
     for path in paths {
         ensure!(
