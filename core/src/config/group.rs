@@ -26,6 +26,7 @@ pub struct GroupRow {
 
 /// All of them.
 pub const GROUP: &[GroupRow] = &[
+    GroupRow::own(&ASSIGNMENT_INTERVALS[0]),
     GroupRow {
         name: HEARTBEAT,
         source: "group.consumer.heartbeat.interval.ms",
@@ -43,6 +44,7 @@ pub const GROUP: &[GroupRow] = &[
     },
     GroupRow::own(&OWN[0]),
     GroupRow::own(&OWN[1]),
+    GroupRow::own(&ASSIGNMENT_INTERVALS[1]),
     GroupRow::own(&OWN[2]),
     GroupRow {
         name: "share.delivery.count.limit",
@@ -82,6 +84,7 @@ pub const GROUP: &[GroupRow] = &[
         bounds: ("group.share.min.session.timeout.ms", "group.share.max.session.timeout.ms"),
         doc: "Time in ms without a heartbeat after which a share group's member is removed.",
     },
+    GroupRow::own(&ASSIGNMENT_INTERVALS[2]),
     GroupRow {
         name: STREAMS_HEARTBEAT,
         source: "group.streams.heartbeat.interval.ms",
@@ -144,6 +147,18 @@ const OWN: [Row; 5] = [
         "Whether the members of a share group may renew their locks."),
 ];
 
+/// Kafka's pauses between two assignments. Only the value that holds here is accepted.
+const ASSIGNMENT_INTERVALS: [Row; 3] = {
+    const fn row(name: &'static str) -> Row {
+        Row::own(name, Type::Int, "0", Check::Range(0, 0), "Only 0: assignments are not delayed.")
+    }
+    [
+        row("consumer.assignment.interval.ms"),
+        row("share.assignment.interval.ms"),
+        row("streams.assignment.interval.ms"),
+    ]
+};
+
 impl GroupRow {
     const fn own(row: &Row) -> GroupRow {
         GroupRow { name: row.name, source: "", bounds: ("", ""), doc: row.doc }
@@ -151,6 +166,9 @@ impl GroupRow {
 
     /// Its type, default and check. Bounds replace the range of its source.
     pub fn spec(&self) -> Row {
+        if let Some(row) = ASSIGNMENT_INTERVALS.into_iter().find(|row| row.name == self.name) {
+            return row;
+        }
         let own = OWN.into_iter().find(|row| row.name == self.name);
         let row = own.or(table::broker(self.source).copied()).expect("a source is a broker's key");
         let check = if matches!(row.check, Check::Range(..)) { Check::Any } else { row.check };
@@ -233,13 +251,12 @@ pub fn check(lookup: Lookup<'_>, set: &BTreeMap<String, String>) -> Result<(), G
     let mut values = BTreeMap::new();
     for (key, value) in set {
         let row = row(key).ok_or_else(|| GroupError::Unknown(key.clone()))?;
-        let parsed = row.spec().parse(value)?;
         check_text(lookup, row.name, value.trim()).map_err(|why| ValueError {
             name: key.clone(),
             value: value.clone(),
             why,
         })?;
-        if let Value::Number(n) = parsed {
+        if let Value::Number(n) = row.spec().parse(value)? {
             values.insert(row.name, n);
         }
     }
@@ -267,6 +284,28 @@ pub fn check(lookup: Lookup<'_>, set: &BTreeMap<String, String>) -> Result<(), G
             _ => {}
         }
     }
+    Ok(check_against_defaults(lookup, &values)?)
+}
+
+/// Members would also expire between heartbeats if the group sets only one of the two keys.
+fn check_against_defaults(
+    lookup: Lookup<'_>,
+    values: &BTreeMap<&str, i64>,
+) -> Result<(), ValueError> {
+    let default = |key: &str| lookup.number(row(key).expect("a group's key").source);
+    for (session, heartbeat) in [
+        (SESSION, HEARTBEAT),
+        (SHARE_SESSION, SHARE_HEARTBEAT),
+        (STREAMS_SESSION, STREAMS_HEARTBEAT),
+    ] {
+        let (name, value, relation, other) = match (values.get(session), values.get(heartbeat)) {
+            (Some(ms), None) if *ms <= default(heartbeat) => (session, ms, "greater", heartbeat),
+            (None, Some(ms)) if *ms >= default(session) => (heartbeat, ms, "less", session),
+            _ => continue,
+        };
+        let why = format!("it must be {relation} than {other}, which is {}", default(other));
+        return Err(ValueError { name: name.to_owned(), value: value.to_string(), why });
+    }
     Ok(())
 }
 
@@ -275,6 +314,9 @@ fn check_text(lookup: Lookup<'_>, key: &str, text: &str) -> Result<(), String> {
     match key {
         RESET if OffsetReset::parse(text).is_none() => {
             Err("expected earliest, latest, or by_duration:PnDTnHnMn.nS".into())
+        }
+        _ if key.ends_with(".assignment.interval.ms") && text.parse() != Ok(0) => {
+            Err("assignments are never delayed; set 0, or leave the key out".into())
         }
         QUEUE if text.is_empty() => Ok(()),
         QUEUE if text.starts_with("__") => Err("the name must not begin with __".into()),

@@ -103,3 +103,27 @@ fn stored_settings_that_are_refused_now_are_reported_and_block_no_change() {
     assert!(is_accepted("log.retention.ms", "1000"));
     assert!(!is_accepted("principal.builder.class", "a.C"));
 }
+
+#[test]
+fn a_group_config_is_refused_unless_it_can_be_obeyed() {
+    use super::shares::{configure, coordinating};
+    for kind in ["consumer", "share", "streams"] {
+        let [most, least] = ["max.heartbeat.interval.ms", "min.session.timeout.ms"]
+            .map(|key| format!("group.{kind}.{key}"));
+        let rig = &mut coordinating(&[(&most, "60000"), (&least, "1000")]);
+        let [heartbeat, session, pause] =
+            ["heartbeat.interval.ms", "session.timeout.ms", "assignment.interval.ms"]
+                .map(|key| format!("{kind}.{key}"));
+        // The defaults are 5 s and 45 s.
+        for (set, code) in [
+            (&[(&*heartbeat, "50000")][..], 40),
+            (&[(&*session, "5000")], 40),
+            (&[(&*pause, "1000")], 40),
+            (&[(&*pause, "0")], 0),
+            (&[(&*heartbeat, "44000")], 0),
+            (&[(&*heartbeat, "50000"), (&*session, "55000")], 0),
+        ] {
+            assert_eq!(configure(rig, (32, "g"), set), code, "{set:?}");
+        }
+    }
+}
