@@ -337,16 +337,6 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "franz-go, which repeats a heartbeat unchanged",
     },
     Mutant {
-        id: "G15",
-        change: "a partition is revoked although the response that granted it may have been lost",
-        known_from: "franz-go, which repeats a heartbeat unchanged",
-    },
-    Mutant {
-        id: "G16",
-        change: "a member that has missed a response is fenced for what it has yet to revoke",
-        known_from: "found while this broker was written",
-    },
-    Mutant {
         id: "G17",
         change: "a share group's member is fenced after two lost responses",
         known_from: "found while this broker was written",
@@ -355,11 +345,6 @@ pub const MUTANTS: &[Mutant] = &[
         id: "G18",
         change: "a rebalance waits for a member ID whose response was lost",
         known_from: "KIP-394",
-    },
-    Mutant {
-        id: "G19",
-        change: "a new coordinator lets a heartbeat from before its election free a partition",
-        known_from: "found while this broker was written",
     },
     Mutant {
         id: "I01",

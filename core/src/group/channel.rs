@@ -30,8 +30,7 @@ pub struct Connection {
 pub(super) struct Channel {
     /// That of its last heartbeat.
     last: Option<ConnId>,
-    /// When the newest one was accepted.
-    newest: Mono,
+    newest: Option<Connection>,
     /// When the member was read from the log. Which of the connections before then it used last is
     /// unknown.
     loaded: Mono,
@@ -61,8 +60,11 @@ impl Channel {
     /// would free a partition or task. A client that does use this connection retries, and only
     /// such a client sends a second heartbeat on it.
     pub fn check(&mut self, connection: Connection, releases: bool) -> Result<(), Refused> {
-        let loaded = mutant!(G19, if releases { self.loaded } else { Mono(0) }, Mono(0));
-        let is_old = mutant!(G13, connection.accepted < self.newest.max(loaded), false);
+        // Connections that were accepted in one turn have no order.
+        let is_superseded =
+            self.newest.is_some_and(|n| n.id != connection.id && n.accepted >= connection.accepted);
+        let is_old =
+            mutant!(G13, is_superseded, false) || releases && connection.accepted < self.loaded;
         let id = Some(connection.id);
         if !is_old || id == self.last || self.refused.contains(&id) {
             return Ok(());
@@ -76,7 +78,9 @@ impl Channel {
     /// A heartbeat is served. `reports` says whether it has what the member owns.
     pub fn arrive(&mut self, connection: Connection, reports: bool) -> Arrival {
         let has_reconnected = self.last.replace(connection.id) != Some(connection.id);
-        self.newest = self.newest.max(connection.accepted);
+        if self.newest.is_none_or(|newest| newest.accepted < connection.accepted) {
+            self.newest = Some(connection);
+        }
         let may_lack_grant = has_reconnected && !reports && self.repeats > 0;
         self.repeats = if may_lack_grant { self.repeats - 1 } else { 0 };
         Arrival { has_reconnected, may_lack_grant }

@@ -9,7 +9,7 @@
 //! Like real clients, it reports its partitions only when they change, and after a failed heartbeat.
 //! Like franz-go, it sometimes first repeats a failed heartbeat as it was.
 
-use super::membership::{LOSES, Losses, Membership};
+use super::membership::{AWAY_MAX, LOSES, Losses, Membership};
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
@@ -45,6 +45,7 @@ pub const ROW: Row = Row {
         ("session", "\"1s\"", "at most group.consumer.session.timeout.ms"),
         ("static", "false", "use static membership"),
         ("mixed", "false", "share the group with groups clients"),
+        ("assignor", "", "the server-side assignor to ask for"),
         LOSES,
     ],
     make,
@@ -78,6 +79,7 @@ struct Member {
     group: u32,
     session: Nanos,
     is_static: bool,
+    assignor: Option<Str>,
     membership: Membership,
     losses: Losses,
     /// Whether an earlier process may hold its instance ID, or may yet take it.
@@ -117,6 +119,7 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         group: first + params.number("group", 0..1000)?.unwrap_or(0) as u32,
         session: params.time("session")?.unwrap_or(SECOND),
         is_static: params.flag("static")?.unwrap_or(false),
+        assignor: params.text("assignor")?.map(Str::from),
         act: None,
         sleeps_until: 0,
         asked: false,
@@ -193,7 +196,8 @@ impl Load for Member {
         asked: &Asked,
         answer: &mut Reader,
     ) -> Result<Outcome, Failure> {
-        if self.losses.hit::<ConsumerGroupHeartbeatResponse>(ctx, asked, answer)? {
+        let assigns = |r: ConsumerGroupHeartbeatResponse| r.assignment.is_some();
+        if self.losses.hit(ctx, asked, answer, assigns)? {
             return Ok(Outcome::Unknown(0));
         }
         self.asked = false;
@@ -237,7 +241,7 @@ impl Member {
     /// A request may have had an effect that the member has not heard of.
     fn unanswered(&mut self, ctx: &mut ClientContext<'_>) {
         if let Some(has_reported) = self.reports.take() {
-            let repeats = !has_reported && !self.has_repeated && ctx.chance.odds(1, 3);
+            let repeats = !has_reported && !self.has_repeated && ctx.chance.odds(1, 2);
             self.has_repeated |= repeats;
             self.says_all = self.epoch > 0 && !repeats;
         }
@@ -320,6 +324,7 @@ impl Member {
                 .then(|| if pattern { Vec::new() } else { vec![Str::from(name)] }),
             subscribed_topic_regex: says_all
                 .then(|| if pattern { Str::from(name) } else { Str::EMPTY }),
+            server_assignor: self.assignor.clone().filter(|_| says_all),
             topic_partitions: reports.then_some(owned),
             ..Default::default()
         };
@@ -337,6 +342,8 @@ impl Member {
         };
         self.lives += 1;
         self.membership.has_left = true;
+        // Meanwhile the others get its partitions, which they must then give back.
+        self.sleeps_until = ctx.now + ctx.chance.below(AWAY_MAX);
         ctx.ask(&request, 1, -1)
     }
 

@@ -228,8 +228,8 @@ impl Load for Member {
         asked: &Asked,
         answer: &mut Reader,
     ) -> Result<Outcome, Failure> {
-        if self.losses.hit::<JoinGroupResponse>(ctx, asked, answer)?
-            || self.losses.hit::<SyncGroupResponse>(ctx, asked, answer)?
+        if self.losses.hit::<JoinGroupResponse>(ctx, asked, answer, |_| true)?
+            || self.losses.hit::<SyncGroupResponse>(ctx, asked, answer, |_| true)?
         {
             return Ok(Outcome::Unknown(0));
         }

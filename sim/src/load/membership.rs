@@ -2,15 +2,19 @@
 
 use super::{Asked, ClientContext, wire};
 use crate::failure::Failure;
-use crate::heap::Nanos;
+use crate::heap::{MS, Nanos};
 use crate::ledger::members::Heartbeat;
 use crate::scenario::{BadInput, Parameter, Params};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::primitive::Reader;
 
+/// How long a member that has left stays away at most.
+pub const AWAY_MAX: Nanos = 150 * MS;
+
 /// The parameter of [`Losses`].
-pub const LOSES: Parameter = ("loses", "0", "percentage of membership responses that are lost");
+pub const LOSES: Parameter =
+    ("loses", "0", "percentage of joins and assignments whose response is lost");
 
 /// Responses that a member drops with its connection. Network faults seldom hit the few that change
 /// an assignment.
@@ -22,16 +26,22 @@ impl Losses {
         Ok(Losses(params.number("loses", 0..91)?.unwrap_or(0)))
     }
 
-    /// Whether this response is an `M`, and is lost. The load must then give up its connection.
+    /// Whether this response is an `M` that `matters`, and is lost. The load must then give up its
+    /// connection.
     pub fn hit<M: Message + 'static>(
         self,
         ctx: &mut ClientContext<'_>,
         asked: &Asked,
         body: &mut Reader,
+        matters: fn(M) -> bool,
     ) -> Result<bool, Failure> {
-        let is_lost = asked.key == M::API_KEY && ctx.happens(self.0);
+        if asked.key != M::API_KEY || !ctx.happens(self.0) {
+            return Ok(false);
+        }
+        let mut rest = body.clone();
+        let is_lost = matters(wire::decoded(&mut rest, asked.version)?);
         if is_lost {
-            wire::decoded::<M>(body, asked.version)?;
+            *body = rest;
         }
         Ok(is_lost)
     }
@@ -100,7 +110,8 @@ impl Membership {
     /// heartbeat `has_report` of what it owns, unless a delayed request has changed the epoch too.
     pub fn fencing_cause(&self, ctx: &ClientContext<'_>, has_report: bool) -> Option<&'static str> {
         let may_be_delayed = self.has_lost_join || ctx.ledger.causes.failover_at >= self.joined;
-        (self.has_lost && (may_be_delayed || !has_report))
+        let follows_loss = self.last_beat.is_none() && !has_report;
+        (self.has_lost && (may_be_delayed || follows_loss))
             .then_some("a fenced epoch after a lost response")
     }
 

@@ -357,7 +357,8 @@ impl Load for Member {
         asked: &Asked,
         body: &mut Reader,
     ) -> Result<Outcome, Failure> {
-        if self.losses.hit::<ShareGroupHeartbeatResponse>(ctx, asked, body)? {
+        let assigns = |r: ShareGroupHeartbeatResponse| r.assignment.is_some();
+        if self.losses.hit(ctx, asked, body, assigns)? {
             return Ok(Outcome::Unknown(0));
         }
         self.is_asking = false;

@@ -6,7 +6,7 @@
 
 pub(crate) mod requests;
 
-use super::membership::{LOSES, Losses, Membership};
+use super::membership::{AWAY_MAX, LOSES, Losses, Membership};
 use super::single::Single;
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
@@ -416,6 +416,7 @@ impl Load for Member {
                     requests::heartbeat((&self.group, &self.id(ctx)), epoch, [none; 2]);
                 request.instance_id = self.instance(ctx);
                 self.restart(ctx);
+                self.stalls_until = ctx.now + ctx.chance.below(AWAY_MAX);
                 ctx.ask(&request, 0, 0)
             }
         };
@@ -429,7 +430,8 @@ impl Load for Member {
         asked: &Asked,
         body: &mut Reader,
     ) -> Result<Outcome, Failure> {
-        if self.losses.hit::<StreamsGroupHeartbeatResponse>(ctx, asked, body)? {
+        let assigns = |r: StreamsGroupHeartbeatResponse| r.active_tasks.is_some();
+        if self.losses.hit(ctx, asked, body, assigns)? {
             return Ok(Outcome::Unknown(0));
         }
         let (&act, &commit) = self.at_hand.asked()?;

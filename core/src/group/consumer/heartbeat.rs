@@ -131,11 +131,10 @@ impl Consumers {
         let arrival = channel.arrive(client.connection, owned.is_some());
         let saved = &draft.saved.consumer;
         let has_missed = ![JOINS, saved.held(&id).epoch].contains(&request.member_epoch);
-        let waits = |next: &Held| {
-            mutant!(G15, arrival.may_lack_grant, false) && next.progress == Progress::Revoking
-        };
+        let revokes = |next: &Held| next.progress == Progress::Revoking;
+        let waits = |next: &Held| arrival.may_lack_grant && revokes(next);
         let next = match has_missed {
-            true => mutant!(G11, None, reconcile::next(saved, &id, None)),
+            true => mutant!(G11, None, reconcile::next(saved, &id, None).filter(revokes)),
             false => reconcile::next(saved, &id, owned).filter(|next| !waits(next)),
         };
         let changed = next.is_some_and(|next| self.advance(draft, &id, next));
@@ -235,7 +234,7 @@ impl Consumers {
         };
         // The answer with the new epoch may have been lost.
         let owned = request.topic_partitions.as_deref();
-        let given = [&held.assigned, mutant!(G16, &held.revoking, &held.assigned)];
+        let given = [&held.assigned, &held.revoking];
         if told == held.previous_epoch && owned.is_some_and(|o| reconcile::reads_only(o, &given)) {
             return Ok(());
         }

@@ -312,9 +312,10 @@ impl StreamsGroup {
         let arrival = self.live.channel(id).expect("a member").arrive(connection, owned.is_some());
         let before = saved.current.get(id).map(|current| current.member_epoch);
         let has_missed = request.member_epoch != JOINS && Some(request.member_epoch) != before;
-        let waits = |next: &Current| arrival.may_lack_grant && next.state == reconcile::REVOKING;
+        let revokes = |next: &Current| next.state == reconcile::REVOKING;
+        let waits = |next: &Current| arrival.may_lack_grant && revokes(next);
         let next = match has_missed {
-            true => mutant!(G12, None, reconcile::next(saved, id, None)),
+            true => mutant!(G12, None, reconcile::next(saved, id, None).filter(revokes)),
             false => reconcile::next(saved, id, owned.as_ref()).filter(|next| !waits(next)),
         };
         if let Some(next) = &next {

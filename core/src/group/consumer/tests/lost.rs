@@ -29,7 +29,7 @@ impl Consumer {
 }
 
 /// Two rounds of heartbeats. Returns how many partitions each member reads then.
-fn counts(rig: &mut Rig, mut members: [&mut Consumer; 2]) -> [usize; 2] {
+fn counts(rig: &mut Rig, members: [&mut Consumer; 2]) -> [usize; 2] {
     for index in [0, 1, 0, 1] {
         let request = members[index].request();
         members[index].follows(rig, request);
@@ -129,4 +129,20 @@ fn a_client_with_a_connection_for_each_request_is_asked_to_revoke_in_the_end() {
         one.ask(rig, one.request()).unwrap();
     }
     assert_eq!(one.count(), 2);
+}
+
+#[test]
+fn a_member_that_misses_a_second_revocation_is_not_fenced() {
+    let rig = &mut rig();
+    let mut one = consumer("one");
+    one.joins(rig, &["orders"]).unwrap();
+    consumer("two").joins(rig, &["orders"]).unwrap();
+    one.ask(rig, one.request()).unwrap();
+    for id in ["three", "four"] {
+        consumer(id).joins(rig, &["orders"]).unwrap();
+    }
+    one.misses(rig, one.full(&["orders"]));
+    assert_eq!(one.count(), 2);
+    one.follows(rig, one.full(&["orders"]));
+    assert_eq!(one.count(), 1);
 }
