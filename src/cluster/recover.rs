@@ -84,7 +84,7 @@ pub fn run(args: &RecoverArgs) -> Result<()> {
     );
     // Afterwards, consumers commit offsets of new records.
     let groups = committed(&mut cluster);
-    let elected = request(&mut cluster, &offline)?;
+    let elected = request(&mut cluster, &offline, &args.stopped)?;
     let ends = wait_for_leaders(&mut cluster, args, &elected)?;
     print(&outcome(&ends, offline.len() - elected.len()))?;
     Ok(print(&groups_ahead(&groups, &ends))?)
@@ -146,17 +146,23 @@ fn plan(offline: &Partitions, copies: &Copies) -> String {
 }
 
 /// Requests the elections. Returns the partitions that need one.
-fn request(cluster: &mut Cluster, offline: &Partitions) -> Result<BTreeSet<(Str, i32)>> {
+fn request(
+    cluster: &mut Cluster,
+    offline: &Partitions,
+    stopped: &[i32],
+) -> Result<BTreeSet<(Str, i32)>> {
     let mut topics = BTreeMap::<Str, Vec<i32>>::new();
     for (topic, index) in offline.keys() {
         topics.entry(topic.clone()).or_default().push(*index);
     }
     let topic = |(topic, partitions)| TopicPartitions { topic, partitions, ..Default::default() };
-    let response = cluster.call_controller(&ElectLeadersRequest {
+    let mut request = ElectLeadersRequest {
         election_type: UNCLEAN,
         topic_partitions: Some(topics.into_iter().map(topic).collect()),
         ..Default::default()
-    })?;
+    };
+    request.confirm_stopped(stopped.iter().copied());
+    let response = cluster.call_controller(&request)?;
     check_code(response.error_code, None, || "hold an unclean election".to_owned())?;
     let mut elected = BTreeSet::new();
     for topic in response.replica_election_results {

@@ -251,6 +251,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "an off-by-one error in a quorum size",
     },
     Mutant {
+        id: "C80",
+        change: "any unclean election may start a partition empty",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
         id: "F01",
         change: "a deleted log's directory gets a name longer than NAME_MAX",
         known_from: "Sordini 119bbe5",

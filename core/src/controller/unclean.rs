@@ -4,6 +4,9 @@
 //! With `unclean.leader.election.enable` it also begins once a majority is lost for good, but then
 //! waits for every voter that may still exist. The controller surveys the survivors, and proposes
 //! the records of [`crate::metadata::unclean`].
+//!
+//! A request alone never starts a partition empty, even if its last replica stops during the
+//! survey. That takes a confirmation of the stopped nodes, given to the controller itself.
 
 use super::{Controller, Drafting};
 use crate::config::topic::TopicConfig;
@@ -13,7 +16,7 @@ use crate::peers::Peers;
 use crate::peers::frame::{Frame, LogPosition, Unclean, UncleanStep};
 use crate::replicas::{Replicas, version_above};
 use crate::seam::Fact;
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono, Offset};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::ReplicaId;
@@ -36,6 +39,18 @@ pub(super) struct UncleanElections {
     requests: BTreeMap<PartitionId, (u64, Mono)>,
     /// On the controller.
     surveys: BTreeMap<PartitionId, Survey>,
+    /// On the controller: the partitions that may start empty.
+    permits: BTreeMap<PartitionId, Permit>,
+}
+
+/// An operator's confirmation that a partition may start empty.
+#[derive(Clone, Debug)]
+struct Permit {
+    /// The version of the replica set for which it was given.
+    version: u64,
+    /// The nodes whose replicas are given up.
+    stopped: Vec<NodeId>,
+    until: Mono,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -107,6 +122,20 @@ impl Controller {
         }
     }
 
+    /// Lets a requested election start a partition empty, if only these nodes may have a replica.
+    pub(crate) fn permit_empty(
+        &mut self,
+        metadata: &Metadata,
+        now: Mono,
+        place: PartitionId,
+        stopped: &BTreeSet<NodeId>,
+    ) {
+        let Some(known) = metadata.partition_at(place) else { return };
+        let stopped = stopped.iter().copied().filter(|node| known.involves(*node)).collect();
+        let (version, until) = (known.members.version, now.after_ms(REQUEST_MS));
+        self.unclean.permits.insert(place, Permit { version, stopped, until });
+    }
+
     /// Repeats requests. The controller advances its surveys.
     pub(crate) fn unclean_tick(
         &mut self,
@@ -118,6 +147,7 @@ impl Controller {
     ) {
         self.unclean.refresh(&replicas.metadata, local, ctx);
         self.repeat_requests(replicas, local, peers, ctx);
+        self.unclean.permits.retain(|_, permit| ctx.now.mono < permit.until);
         if !replicas.is_controller() || replicas.transfers.has(LogId::METADATA) {
             return self.unclean.surveys.clear();
         }
@@ -150,8 +180,9 @@ impl Controller {
             }
             if deadline <= ctx.now.mono {
                 ctx.facts.push(Fact::Warning(format!(
-                    "{}: the unclean election has timed out. It needs a controller that reaches \
-                     every running replica. Check `sordini cluster`, and request it again",
+                    "{}: the unclean election has timed out. It needs a running replica, and a \
+                     controller that reaches all of those. Check `sordini cluster recover`, and \
+                     request it again",
                     name_of(&replicas.metadata, partition)
                 )));
                 continue;
@@ -230,12 +261,21 @@ impl Controller {
         });
         let Some(known) = known else { return drop(self.unclean.surveys.remove(&place)) };
         let mut survivors = self.proposed.survivors(known);
+        let may_start_empty = !is_vouched
+            || self.unclean.permits.get(&place).is_some_and(|permit| {
+                let is_given_up = |id: &ReplicaId| permit.stopped.contains(&id.node);
+                permit.version == version
+                    && survivors.iter().all(|id| is_up(id.node) || is_given_up(id))
+            });
         survivors.retain(|id| is_up(id.node) || !is_vouched && known.members.is_voter(*id));
         let nodes = survivors.iter().map(|id| id.node);
         let awaited: Vec<NodeId> = nodes.filter(|node| !positions.contains_key(node)).collect();
         if awaited.is_empty() {
             let best = survivors.iter().filter_map(|id| Some((positions[&id.node]?, *id))).max();
-            return self.elect(replicas, local, peers, drafting, ctx, (place, best));
+            if best.is_some() || may_start_empty {
+                self.elect(replicas, local, peers, drafting, ctx, (place, best));
+            }
+            return;
         }
         for node in awaited {
             let survey = Unclean { partition: place, version, step: UncleanStep::Survey };

@@ -51,7 +51,8 @@ impl Metadata {
 
 impl Admin<'_> {
     /// For a node that is to be unregistered: reassignments for its partitions that have no running
-    /// majority, and whose topic accepts an unclean election.
+    /// majority, and whose topic accepts an unclean election. None for a partition's last replica,
+    /// since the node may return with it.
     pub(super) fn abandon_replicas(&self, node: NodeId) -> Vec<MetadataRecord> {
         let (metadata, alive) = (self.metadata(), self.partitions.brokers(self.listener));
         if metadata.feature_level() < FeatureLevel::UNCLEAN_ELECTION {
@@ -74,6 +75,7 @@ impl Admin<'_> {
             for (partition, known) in (0..).zip(&topic.partitions) {
                 if known.involves(node)
                     && !metadata.can_elect(known, is_up)
+                    && !matches!(metadata.survivors(known)[..], [last] if last.node == node)
                     && TopicConfig::resolve(metadata, self.config, &topic.name)
                         .unclean_leader_election
                 {

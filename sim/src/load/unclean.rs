@@ -6,7 +6,9 @@
 //!
 //! Every other client is the operator, and the rest produce and fetch.
 //!
-//! Parameters: `replicas` (2); `automatic` (false), whether the topic enables the elections.
+//! Parameters: `replicas` (2); `automatic` (false), whether the topic enables the elections;
+//! `recovers` (true), whether half of its requests confirm that a partition may start empty.
+//! Without either, an election has no choice among one replica, which must then lose nothing.
 
 use super::single::Single;
 use super::transactional::{create_topic, fetched};
@@ -33,6 +35,7 @@ pub const ROW: Row = Row {
     parameters: &[
         ("replicas", "2", "replication factor of the topic"),
         ("automatic", "false", "set unclean.leader.election.enable instead of requesting them"),
+        ("recovers", "true", "also confirm that the partition may start empty"),
     ],
     make,
     draw,
@@ -40,6 +43,8 @@ pub const ROW: Row = Row {
 
 /// The only topic whose committed records may be lost.
 pub const TOPIC: &str = "transactions-unclean";
+/// Above the ID of every node.
+const NODES_MAX: i32 = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
@@ -54,6 +59,7 @@ enum Step {
 struct Unclean {
     replicas: i16,
     is_automatic: bool,
+    recovers: bool,
     at_hand: Single<Step, ()>,
     /// The offset of its last acknowledged record.
     acked: i64,
@@ -65,6 +71,7 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     Ok(Arc::new(Unclean {
         replicas: params.number("replicas", 1..17)?.unwrap_or(2) as i16,
         is_automatic: params.flag("automatic")?.unwrap_or(false),
+        recovers: params.flag("recovers")?.unwrap_or(true),
         at_hand: Single::default(),
         acked: 0,
         seen: BTreeMap::new(),
@@ -95,12 +102,15 @@ impl Unclean {
                 let (topic, partitions) = (Str::of(TOPIC), vec![0]);
                 let named = TopicPartitions { topic, partitions, ..Default::default() };
                 let topic_partitions = Some(vec![named]);
-                let request = ElectLeadersRequest {
+                let mut request = ElectLeadersRequest {
                     election_type: 1,
                     topic_partitions,
                     ..Default::default()
                 };
                 let version = *ctx.chance.pick(&[1, 2]);
+                if self.recovers && version == 2 {
+                    request.confirm_stopped(0..NODES_MAX);
+                }
                 ctx.ask(&request, version, 0)
             }
             Step::Produce => {
@@ -191,6 +201,11 @@ impl Load for Unclean {
             Step::Produce => {
                 let response = wire::produced(answer, asked.version)?;
                 if response.error_code == 0 {
+                    let is_safe = self.replicas == 1 && !self.recovers && !self.is_automatic;
+                    if is_safe && response.base_offset < self.acked {
+                        let what = format!("{TOPIC} has lost the records up to {}", self.acked);
+                        return Err(Failure::new("acked_durability", what));
+                    }
                     self.acked = response.base_offset;
                 }
                 response.error_code

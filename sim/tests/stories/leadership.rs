@@ -1,6 +1,7 @@
 //! Leadership moves without failing clients, and Metadata says where it is.
 
 use super::broker::{PRODUCE, produce};
+use super::reassignments::reassign;
 use super::trio::{Trio, create, encode};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::create_topics::{
@@ -161,6 +162,24 @@ fn the_rebalance_keys_are_obeyed_and_elect_leaders_overrides_them() {
     assert_eq!(response.replica_election_results[0].partition_result[0].error_code, 0);
     trio.run(300);
     assert_eq!(trio.leader(), Some(preferred));
+}
+
+#[test]
+fn a_preferred_election_follows_an_order_that_was_just_changed() {
+    let mut trio = Trio::default();
+    trio.settings.push(("auto.leader.rebalance.enable", "false"));
+    trio.start(&[0, 1, 2]);
+    trio.create(0, "t", 3);
+    trio.write();
+    let second = (trio.leader().expect("a leader") + 1) % 3;
+    reassign(&mut trio, &["t"], |_| (0..3).map(|n| (second as i32 + n) % 3).collect());
+    let topic = trio.node(0).and_then(|node| node.metadata().topic("t")).expect("it exists");
+    assert!(!topic.partitions[0].target.is_empty(), "the reassignment has not ended yet");
+    let request = ElectLeadersRequest { topic_partitions: None, ..Default::default() };
+    let response: ElectLeadersResponse = trio.ask(0, &request, 2);
+    assert_eq!(response.replica_election_results[0].partition_result[0].error_code, 0);
+    trio.run(1000);
+    assert_eq!(trio.leader(), Some(second));
 }
 
 #[test]

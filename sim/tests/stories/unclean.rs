@@ -1,7 +1,7 @@
 //! Partitions that have lost their majority, and the elections that give up records.
 
 use super::trio::Trio;
-use sordini_core::peers::frame::{Frame, LeaderReport};
+use sordini_core::peers::frame::{Frame, LeaderReport, Unclean, UncleanStep};
 use sordini_sim::load::wire;
 use sordini_sim::platter::Platter;
 use sordini_wire::error::ErrorCode;
@@ -26,11 +26,26 @@ fn with_replicas(factor: i16, settings: &[(&'static str, &'static str)]) -> (Tri
     (trio, nodes)
 }
 
-fn elect(trio: &mut Trio, n: usize, is_named: bool) -> ErrorCode {
+fn request(is_named: bool) -> ElectLeadersRequest {
     let named = TopicPartitions { topic: "t".into(), partitions: vec![0], ..Default::default() };
     let topic_partitions = is_named.then(|| vec![named]);
-    let request = ElectLeadersRequest { election_type: 1, topic_partitions, ..Default::default() };
-    let response: ElectLeadersResponse = trio.ask(n, &request, 2);
+    ElectLeadersRequest { election_type: 1, topic_partitions, ..Default::default() }
+}
+
+/// As Kafka's tool does.
+fn elect(trio: &mut Trio, n: usize, is_named: bool) -> ErrorCode {
+    outcome(trio, n, &request(is_named))
+}
+
+/// As `sordini cluster recover --stopped` does.
+fn recover(trio: &mut Trio, n: usize, stopped: &[usize]) -> ErrorCode {
+    let mut request = request(true);
+    request.confirm_stopped(stopped.iter().map(|n| *n as i32));
+    outcome(trio, n, &request)
+}
+
+fn outcome(trio: &mut Trio, n: usize, request: &ElectLeadersRequest) -> ErrorCode {
+    let response: ElectLeadersResponse = trio.ask(n, request, 2);
     trio.run(5000);
     ErrorCode(response.replica_election_results[0].partition_result[0].error_code)
 }
@@ -65,15 +80,53 @@ fn a_survivor_continues_and_the_old_replica_is_deleted_when_it_returns() {
 }
 
 #[test]
-fn a_partition_starts_empty_only_if_it_is_named_and_in_a_later_epoch() {
+fn kafkas_election_leaves_a_partition_alone_while_no_replica_runs() {
     let (mut trio, [silent, other, _]) = with_replicas(1, &[]);
+    trio.kill(&[silent]);
+    // At once: the request waits until the other nodes agree that it is gone.
+    for is_named in [true, false] {
+        assert_eq!(elect(&mut trio, other, is_named), ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE);
+    }
+    trio.start(&[silent]);
+    assert_eq!(trio.write(), 2);
+
+    // A disk that has failed to mount looks the same.
+    wipe(&mut trio, silent);
+    assert_eq!(elect(&mut trio, other, true), ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE);
+    assert_eq!(trio.leader(), None);
+    assert_eq!(recover(&mut trio, other, &[]), ErrorCode::NONE);
+    assert_eq!(trio.write(), 1);
+}
+
+#[test]
+fn a_partition_does_not_start_empty_if_its_last_replica_stops_after_the_request() {
+    let (mut trio, [silent, ..]) = with_replicas(1, &[]);
+    // What a node repeats to the controller once it has accepted a request.
+    let topic = trio.node(silent).and_then(|node| node.metadata().topic("t")).expect("it exists");
+    let (partition, version) = ((topic.id, 0), topic.partitions[0].members.version);
+    let frame = Frame::Unclean(Unclean { partition, version, step: UncleanStep::Request });
+    trio.kill(&[silent]);
+    trio.run(5000);
+    let (a, b) = ((silent + 1) % 3, (silent + 2) % 3);
+    for _ in 0..10 {
+        trio.inject(a, b, frame.head(0));
+        trio.inject(b, a, frame.head(0));
+        trio.run(200);
+    }
+    trio.start(&[silent]);
+    assert_eq!(trio.write(), 2, "{:?}", trio.warnings);
+}
+
+#[test]
+fn a_partition_starts_empty_only_without_the_confirmed_nodes_and_in_a_later_epoch() {
+    let (mut trio, [silent, a, b]) = with_replicas(1, &[]);
     trio.kill(&[silent]);
     trio.start(&[silent]);
     let epoch = trio.replica(silent).expect("it runs").epoch();
     trio.kill(&[silent]);
-    // At once: the request waits until the other nodes agree that it is gone.
-    assert_eq!(elect(&mut trio, other, false), ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE);
-    assert_eq!(elect(&mut trio, other, true), ErrorCode::NONE);
+    assert_eq!(recover(&mut trio, a, &[b]), ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE);
+    let follower = if trio.node(a).is_some_and(|node| node.is_controller()) { b } else { a };
+    assert_eq!(recover(&mut trio, follower, &[silent]), ErrorCode::NONE);
     assert_eq!(trio.write(), 1);
     trio.start(&[silent]);
     let leader = trio.leader().expect("a leader");
@@ -162,9 +215,9 @@ fn the_key_does_not_act_on_silence() {
 }
 
 #[test]
-fn the_key_acts_once_the_silent_node_is_unregistered() {
+fn the_key_acts_once_the_silent_node_is_unregistered_unless_that_has_the_last_replica() {
     for (factor, settings, end) in
-        [(1, &[][..], None), (1, &[ENABLED], Some(1)), (2, &[ENABLED], Some(2))]
+        [(2, &[][..], None), (1, &[ENABLED], None), (2, &[ENABLED], Some(2))]
     {
         let (mut trio, [silent, other, _]) = with_replicas(factor, settings);
         trio.kill(&[silent]);

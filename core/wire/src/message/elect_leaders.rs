@@ -53,3 +53,22 @@ crate::messages! {
         error_message: Option<Str> [0+] = Some(Str::default());
     }
 }
+
+/// Sordini's tagged field for the stopped nodes, far above the numbers that Kafka assigns.
+const STOPPED_TAG: u32 = 21_331;
+
+impl ElectLeadersRequest {
+    /// Confirms that these nodes are stopped, and that a partition which has no other replica may
+    /// start empty. It needs version 2. Kafka ignores it.
+    pub fn confirm_stopped(&mut self, nodes: impl IntoIterator<Item = i32>) {
+        let bytes: Vec<u8> = nodes.into_iter().flat_map(i32::to_be_bytes).collect();
+        self.unknown_tags.insert(STOPPED_TAG, bytes.into());
+    }
+
+    /// The nodes of [`Self::confirm_stopped`]; none without that confirmation.
+    pub fn stopped(&self) -> Option<impl Iterator<Item = i32>> {
+        let field = self.unknown_tags.as_slice().iter().find(|field| field.tag == STOPPED_TAG)?;
+        let (nodes, rest) = field.data.as_chunks::<4>();
+        rest.is_empty().then(|| nodes.iter().copied().map(i32::from_be_bytes))
+    }
+}
