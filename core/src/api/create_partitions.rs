@@ -6,9 +6,11 @@
 //! to the broker itself (INVALID_REQUEST), a number of partitions that is none above today's
 //! (INVALID_PARTITIONS), no room on disk, a wrong assignment, too many (POLICY_VIOLATION).
 
+use super::create_topics::check_even;
 use super::refusal::Refusal;
 use crate::acl::{Kind, Operation};
 use crate::metadata::draft::Admin;
+use crate::metadata::{Metadata, Topic};
 use sordini_btree::BTreeMap;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::create_partitions::{
@@ -64,11 +66,27 @@ fn grow(
     let id = topic.id;
     let nodes = asked.assignments.as_ref().map(|all| all.iter().map(|a| a.broker_ids.as_slice()));
     let placement = admin.place_growth(topic, asked.count, nodes)?;
+    if asked.assignments.is_some() {
+        let (given, counts) = (placement[0].len(), replica_counts(admin.metadata(), topic));
+        check_even(&placement, if counts.contains(&given) { given } else { counts[0] })?;
+    }
     if !validate_only {
         Refusal::unless_paid(admin, placement.len(), is_strict)?;
         admin.grow_topic(id, placement);
     }
     Ok(())
+}
+
+/// The numbers of replicas that new partitions may be assigned. They differ only in a topic that
+/// is uneven, is being reassigned, or lacks replicas.
+fn replica_counts(metadata: &Metadata, topic: &Topic) -> [usize; 5] {
+    let first = &topic.partitions[0];
+    let (now, assigned) = (first.replication_factor(), first.assigned());
+    // Kafka expects as many as Metadata lists, which includes those that are being added.
+    let listed = assigned.len() + first.target.iter().filter(|n| !assigned.contains(n)).count();
+    let most = topic.partitions.iter().map(|partition| partition.destination().len()).max();
+    let wanted = metadata.wanted_replicas(topic);
+    [now, first.destination().len(), listed, most.unwrap_or(now), wanted.unwrap_or(now)]
 }
 
 #[cfg(test)]

@@ -143,7 +143,20 @@ fn place(admin: &Admin<'_>, topic: &CreatableTopic) -> Result<Placement, Refusal
         return beside("numPartitions");
     }
     let assigned = topic.assignments.iter().map(|a| (a.partition_index, a.broker_ids.as_slice()));
-    Ok(admin.place_assigned(assigned)?)
+    let placement = admin.place_assigned(assigned)?;
+    check_even(&placement, topic.assignments[0].broker_ids.len())?;
+    Ok(placement)
+}
+
+/// Refuses a manual assignment in which a partition does not have this many replicas.
+pub(super) fn check_even(placement: &Placement, replicas: usize) -> Result<(), Refusal> {
+    let Some(odd) = placement.iter().find(|nodes| nodes.len() != replicas) else { return Ok(()) };
+    let words = format!(
+        "The manual partition assignment includes a partition with {} replica(s), but this is not \
+         consistent with previous partitions, which have {replicas} replica(s).",
+        odd.len()
+    );
+    Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, words))
 }
 
 /// The configs of the new topic, each as it was said (KIP-525).

@@ -1,9 +1,12 @@
 //! Where new replicas go, how lost ones come back, and what full disks still allow.
 
 use super::broker::{PRODUCE, produce};
+use super::reassignments::reassign;
 use super::trio::Trio;
 use sordini_core::partition::hard_state::put_configuration;
 use sordini_sim::platter::Platter;
+use sordini_wire::message::create_partitions::*;
+use sordini_wire::message::create_topics::*;
 use sordini_wire::message::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
 };
@@ -195,4 +198,63 @@ fn full_disks_still_delete_records_and_topics() {
     trio.run(2000);
     let is_left = |disk: &Platter| disk.list().iter().any(|(path, _)| path.starts_with("t-0"));
     assert!(!trio.disks.iter().any(is_left));
+}
+
+fn create_assigned(trio: &mut Trio, lists: &[&[i32]]) -> i16 {
+    let assignment = |(partition_index, nodes): (i32, &&[i32])| CreatableReplicaAssignment {
+        partition_index,
+        broker_ids: nodes.to_vec(),
+        ..Default::default()
+    };
+    let topics = vec![CreatableTopic {
+        name: "t".into(),
+        num_partitions: -1,
+        replication_factor: -1,
+        assignments: (0..).zip(lists).map(assignment).collect(),
+        ..Default::default()
+    }];
+    let request = CreateTopicsRequest { topics, ..Default::default() };
+    trio.ask::<_, CreateTopicsResponse>(0, &request, 7).topics[0].error_code
+}
+
+/// Whether `t` may grow from two partitions by these.
+fn may_grow(trio: &mut Trio, lists: &[&[i32]]) -> bool {
+    let assignment = |nodes: &&[i32]| CreatePartitionsAssignment {
+        broker_ids: nodes.to_vec(),
+        ..Default::default()
+    };
+    let topics = vec![CreatePartitionsTopic {
+        name: "t".into(),
+        count: 2 + lists.len() as i32,
+        assignments: Some(lists.iter().map(assignment).collect()),
+        ..Default::default()
+    }];
+    let (timeout_ms, validate_only) = (5000, true);
+    let request =
+        CreatePartitionsRequest { topics, timeout_ms, validate_only, ..Default::default() };
+    let code = trio.ask::<_, CreatePartitionsResponse>(0, &request, 3).results[0].error_code;
+    assert!([0, 39].contains(&code), "{code}");
+    code == 0
+}
+
+#[test]
+fn a_manual_assignment_must_be_even_and_fit_its_topic() {
+    let trio = &mut Trio::default();
+    trio.start(&[0, 1, 2]);
+    assert_eq!(create_assigned(trio, &[&[0, 1], &[2]]), 39);
+    assert_eq!(create_assigned(trio, &[&[0, 1], &[1, 0]]), 0);
+    let by_count = |trio: &mut Trio| [1, 2, 3].map(|n| may_grow(trio, &[&[0, 1, 2][..n]]));
+    assert_eq!(by_count(trio), [false, true, false]);
+    assert!(!may_grow(trio, &[&[0, 1], &[2]]));
+
+    // The reassignment waits for its new replica.
+    trio.kill(&[2]);
+    reassign(trio, &["t"], |_| vec![0, 1, 2]);
+    assert_eq!(by_count(trio), [false, true, true]);
+    assert!(!may_grow(trio, &[&[0, 1], &[0, 1, 2]]));
+
+    trio.start(&[2]);
+    reassign(trio, &["t"], |_| vec![0]);
+    trio.run(5000);
+    assert_eq!(by_count(trio), [true, true, false], "the topic is uneven");
 }
