@@ -9,14 +9,14 @@ pub use crate::stages::Stages;
 use crate::stages::{CommitTimes, Sampler};
 use sordini_core::Shard;
 use sordini_core::counts::Times;
-use sordini_core::report::{Place, Row};
+use sordini_core::report::{ClientMetricsRow, Place, Row};
 use sordini_core::seam::{
     Completion, ConnId, Done, Event, Fact, LogId, Machine, Mono, Now, Outbox,
 };
 use sordini_core::trace::recording::{Recorder, RecordingSink};
 use sordini_log::GroupSeq;
 use sordini_net::LoopWaker;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
@@ -35,6 +35,8 @@ const INSPECTION_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Report {
     /// The rows, in one chunk per turn.
     pieces: Vec<Vec<Row>>,
+    /// What is requested of each client that has a row of metrics, by its instance ID.
+    requested: BTreeMap<[u8; 16], Arc<[String]>>,
     /// Latencies of journal commits since the start.
     pub syncs: Times,
     /// Where the time of Produce requests went.
@@ -77,6 +79,11 @@ impl Report {
     /// All rows, to be completed with what other nodes know.
     pub fn rows_mut(&mut self) -> impl Iterator<Item = &mut Row> {
         self.pieces.iter_mut().flatten()
+    }
+
+    /// The prefixes of the metrics that subscriptions request of a client, or `*` for all.
+    pub fn requested_metrics(&self, client: &ClientMetricsRow) -> &[String] {
+        self.requested.get(&client.instance.0).map_or(&[], |prefixes| prefixes)
     }
 
     /// All rows; the first is the broker.
@@ -287,6 +294,12 @@ impl<M: HasShard> Reporting<M> {
         let rows_max = if pending.whole { ROWS_PER_TURN } else { 1 };
         let mut rows = Vec::with_capacity(rows_max + 2);
         self.machine.shard().report(now, place, rows_max, &mut rows);
+        for row in &rows {
+            if let Row::ClientMetrics(client) = row {
+                let requested = self.machine.shard().requested_metrics(client.instance);
+                report.requested.extend(requested.map(|prefixes| (client.instance.0, prefixes)));
+            }
+        }
         report.pieces.push(rows);
         report.loop_time += started.elapsed();
         if *place == Place::End || !pending.whole {

@@ -43,6 +43,12 @@ pub enum Place {
 }
 
 impl Shard {
+    /// The prefixes of the metrics that are requested of the client of a [`ClientMetricsRow`], or
+    /// `*` for all. Its payload may have others.
+    pub fn requested_metrics(&self, instance: Uuid) -> Option<Arc<[String]>> {
+        self.node().clients.telemetry.requested_metrics(instance)
+    }
+
     /// Adds the next rows of a report, about `rows_max` of them; `place` is where it goes on after
     /// that.
     pub fn report(&self, now: Now, place: &mut Place, rows_max: usize, into: &mut Vec<Row>) {

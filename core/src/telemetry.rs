@@ -1,7 +1,8 @@
 //! The clients that push their metrics to this node (KIP-714).
 //!
 //! Sums are requested as totals, so only each client's last payload is kept. It is decoded outside
-//! the core, when metrics are scraped.
+//! the core, when metrics are scraped, and only the metrics that were requested are shown. Nothing
+//! is kept of a client of which none are, so that it cannot displace the others.
 
 use crate::auth::Principal;
 use crate::base::ConnId;
@@ -16,11 +17,14 @@ use sordini_log::{Mono, Offset};
 use sordini_wire::codec::Codec;
 use sordini_wire::primitive::{Str, Uuid};
 use std::ops::Bound;
+use std::sync::Arc;
 
 /// Clients that are remembered. Beyond it, the one that would expire first is forgotten.
 const CLIENTS_MAX: usize = 10_000;
 /// The payloads of all clients together.
 const PAYLOAD_BYTES_MAX: usize = 16 << 20;
+/// Distinct lists of prefixes that are remembered for sharing.
+const METRIC_LISTS_MAX: usize = 256;
 /// A client is forgotten after three silent intervals, but not within this time, ms.
 const KEPT_MS_MIN: u64 = 60_000;
 /// Client IDs and software names are cut to this many characters.
@@ -64,6 +68,8 @@ struct Instance {
     expires: Mono,
     has_terminated: bool,
     payload: (Codec, Bytes),
+    /// The prefixes that its subscription requests.
+    metrics: Arc<[String]>,
 }
 
 /// Who sends a request, and when.
@@ -82,6 +88,8 @@ pub struct Telemetry {
     instances: BTreeMap<Uuid, Instance>,
     by_expiry: BTreeSet<(Mono, Uuid)>,
     payload_bytes: usize,
+    /// The lists of prefixes in use. Instances share them, since one can be long.
+    metric_lists: BTreeSet<Arc<[String]>>,
 }
 
 /// Whether any subscription exists.
@@ -109,12 +117,13 @@ impl Telemetry {
         sender: &Sender<'_>,
     ) -> Result<Subscription, TelemetryError> {
         let subscription = self.subscription(metadata, sender);
-        let known = (subscription.id, subscription.interval_ms, metadata.end());
-        let instance = self.instance(sender, known)?;
-        if sender.now < instance.next_get && instance.subscription.0 == subscription.id {
+        let before = self.instances.get(&sender.instance).map(|known| known.subscription.0);
+        let Some(instance) = self.enroll(metadata, sender, &subscription)? else {
+            return Ok(subscription);
+        };
+        if sender.now < instance.next_get && before == Some(subscription.id) {
             return Err(TelemetryError::Throttled);
         }
-        instance.subscription = known;
         // Clients spread their first push over the interval.
         (instance.next_get, instance.next_push) = (instance.next(sender.now), sender.now);
         Ok(subscription)
@@ -127,14 +136,16 @@ impl Telemetry {
         sender: &Sender<'_>,
         push: Push<'_>,
     ) -> Result<(), TelemetryError> {
-        let known = self.instances.get(&sender.instance).map(|instance| instance.subscription);
-        let current = known.filter(|known| known.2 == metadata.end()).unwrap_or_else(|| {
+        let known = self.instances.get(&sender.instance).filter(|known| sender.now < known.expires);
+        if known.is_none_or(|known| known.subscription.2 != metadata.end()) {
             let subscription = self.subscription(metadata, sender);
-            (subscription.id, subscription.interval_ms, metadata.end())
-        });
-        let others = self.payload_bytes;
+            if self.enroll(metadata, sender, &subscription)?.is_none() {
+                let is_current = push.subscription == subscription.id;
+                return is_current.then_some(()).ok_or(TelemetryError::UnknownSubscription);
+            }
+        }
+        let (current, others) = (self.instances[&sender.instance].subscription, self.payload_bytes);
         let instance = self.instance(sender, current)?;
-        instance.subscription = current;
         if instance.has_terminated {
             return Err(TelemetryError::Invalid);
         }
@@ -163,6 +174,49 @@ impl Telemetry {
             codec: instance.payload.0,
             payload: instance.payload.1.clone(),
         })
+    }
+
+    /// The prefixes of the metrics that are requested of a client.
+    pub fn requested_metrics(&self, instance: Uuid) -> Option<Arc<[String]>> {
+        self.instances.get(&instance).map(|known| Arc::clone(&known.metrics))
+    }
+
+    /// Notes the sender's current subscription. It has no entry if no metrics are requested of it.
+    fn enroll(
+        &mut self,
+        metadata: &Metadata,
+        sender: &Sender<'_>,
+        subscription: &Subscription,
+    ) -> Result<Option<&mut Instance>, TelemetryError> {
+        if subscription.metrics.is_empty() {
+            match self.instances.get(&sender.instance) {
+                Some(known) if known.principal != sender.request.principal => {
+                    return Err(TelemetryError::Invalid);
+                }
+                _ => self.forget(sender.instance),
+            }
+            return Ok(None);
+        }
+        let mut metrics: Arc<[String]> = subscription.metrics.iter().map(Str::to_string).collect();
+        if let Some(shared) = self.metric_lists.get(&metrics) {
+            metrics = Arc::clone(shared);
+        } else {
+            if self.metric_lists.len() >= METRIC_LISTS_MAX {
+                self.metric_lists.clear();
+            }
+            self.metric_lists.insert(Arc::clone(&metrics));
+        }
+        let current = (subscription.id, subscription.interval_ms, metadata.end());
+        let instance = self.instance(sender, current)?;
+        (instance.subscription, instance.metrics) = (current, metrics);
+        Ok(Some(instance))
+    }
+
+    fn forget(&mut self, id: Uuid) {
+        if let Some(instance) = self.instances.remove(&id) {
+            self.by_expiry.remove(&(instance.expires, id));
+            self.payload_bytes -= instance.payload.1.len();
+        }
     }
 
     /// The union of the subscriptions that a client matches.
@@ -215,8 +269,7 @@ impl Telemetry {
         while let Some(&(expires, first)) = self.by_expiry.first()
             && (expires <= *now || is_full(self) && !self.instances.contains_key(id))
         {
-            self.by_expiry.pop_first();
-            self.payload_bytes -= self.instances.remove(&first).map_or(0, |i| i.payload.1.len());
+            self.forget(first);
         }
         let instance = self.instances.entry(*id).or_insert_with(|| Instance {
             principal: request.principal.clone(),
@@ -227,6 +280,7 @@ impl Telemetry {
             expires: *now,
             has_terminated: false,
             payload: (Codec::None, Bytes::new()),
+            metrics: Arc::default(),
         });
         if instance.principal != request.principal {
             return Err(TelemetryError::Invalid);

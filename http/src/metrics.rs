@@ -165,6 +165,7 @@ pub fn page(
     shares::write(&mut text, broker, &shares.collect::<Vec<_>>());
     let pushed =
         report.rows().filter_map(|r| if let Row::ClientMetrics(r) = r { Some(r) } else { None });
+    let pushed = pushed.map(|row| (row, report.requested_metrics(row)));
     clients::write(&mut text, &pushed.collect::<Vec<_>>());
     text.one(
         "sordini_report_seconds",

@@ -2,7 +2,8 @@
 //!
 //! The payload is not decoded here. Rejected: a reserved or terminated instance (INVALID_REQUEST),
 //! an unknown codec, more than `telemetry.max.bytes`, an outdated subscription, and a push within
-//! the interval (THROTTLING_QUOTA_EXCEEDED).
+//! the interval (THROTTLING_QUOTA_EXCEEDED). If no metrics are requested of the client, its push
+//! succeeds, as in Kafka, and is discarded.
 
 use super::Stop;
 use crate::base::Call;

@@ -117,6 +117,12 @@ impl From<AlterError> for Refusal {
         let code = match e {
             AlterError::Name(_) => Code::INVALID_TOPIC_EXCEPTION,
             AlterError::Subscription(SubscriptionError::Pattern(..)) => Code::INVALID_CONFIG,
+            // In Kafka, a number that is out of range is an invalid request.
+            AlterError::Subscription(SubscriptionError::Value(ref wrong))
+                if wrong.value.trim().parse::<i32>().is_err() =>
+            {
+                Code::INVALID_CONFIG
+            }
             AlterError::Subscription(SubscriptionError::TooMany) | AlterError::TooMuch => {
                 Code::POLICY_VIOLATION
             }

@@ -1,7 +1,8 @@
 //! The metrics that clients push (KIP-714), decoded at each scrape.
 //!
-//! Clients choose names and labels, so both are sanitized, and the series are bounded: for each
-//! client, so that one cannot crowd out the others, and in total.
+//! Only what a subscription requests is shown. Clients choose names and labels, so both are
+//! sanitized, and the series are bounded: for each client, so that one cannot crowd out the others,
+//! and in total.
 
 use super::Text;
 use prost::Message;
@@ -81,13 +82,15 @@ struct Series {
     dropped: usize,
 }
 
-pub(super) fn write(text: &mut Text, rows: &[&ClientMetricsRow]) {
+/// Each row comes with the prefixes that are requested of its client.
+pub(super) fn write(text: &mut Text, rows: &[(&ClientMetricsRow, &[String])]) {
     let (mut series, mut bytes_left, mut skipped) = (Series::default(), SCRAPE_BYTES_MAX, 0);
-    for row in rows {
+    for (row, requested) in rows {
         let payload = row.codec.decompress(&row.payload, PAYLOAD_BYTES_MAX.min(bytes_left)).ok();
         bytes_left =
             bytes_left.saturating_sub(payload.as_ref().map_or(PAYLOAD_BYTES_MAX, Vec::len));
-        skipped += usize::from(payload.and_then(|payload| series.add(row, payload)).is_none());
+        let added = payload.and_then(|payload| series.add(row, requested, payload));
+        skipped += usize::from(added.is_none());
     }
     let help = "Clients whose pushed metrics this node has.";
     text.one("sordini_telemetry_clients", "gauge", help, rows.len());
@@ -105,13 +108,21 @@ pub(super) fn write(text: &mut Text, rows: &[&ClientMetricsRow]) {
 }
 
 impl Series {
-    /// Adds a client's gauges and sums. `None` if its payload is malformed.
-    fn add(&mut self, client: &ClientMetricsRow, payload: Vec<u8>) -> Option<()> {
+    /// Adds a client's requested gauges and sums. `None` if its payload is malformed.
+    fn add(
+        &mut self,
+        client: &ClientMetricsRow,
+        requested: &[String],
+        payload: Vec<u8>,
+    ) -> Option<()> {
         let count_max = SERIES_MAX.min(self.count + CLIENT_SERIES_MAX);
         for resource in Resources::decode(bytes::Bytes::from(payload)).ok()?.items {
             for scope in Children::decode(resource).ok()?.items {
                 for metric in Children::decode(scope).ok()?.items {
                     let Metric { name, gauge, sum } = Metric::decode(metric).ok()?;
+                    if !requested.iter().any(|start| start == "*" || name.starts_with(start)) {
+                        continue;
+                    }
                     let name = name.strip_prefix("org.apache.kafka.").unwrap_or(&name);
                     let name = format!("{PREFIX}{}", identifier(name));
                     for point in gauge.or(sum).unwrap_or_default().items {
@@ -178,10 +189,24 @@ mod tests {
         Resources { items: vec![resource.into()] }.encode_to_vec()
     }
 
-    fn page(rows: &[ClientMetricsRow]) -> String {
+    fn page_of(rows: &[ClientMetricsRow], requested: &[String]) -> String {
         let mut text = Text::default();
-        write(&mut text, &rows.iter().collect::<Vec<_>>());
+        write(&mut text, &rows.iter().map(|row| (row, requested)).collect::<Vec<_>>());
         text.0
+    }
+
+    fn page(rows: &[ClientMetricsRow]) -> String {
+        page_of(rows, &["*".into()])
+    }
+
+    #[test]
+    fn only_requested_metrics_are_shown_and_count_towards_the_limits() {
+        let other = payload("app.consumer.lag", (0..CLIENT_SERIES_MAX).map(|n| n.to_string()));
+        let wanted = payload("app.producer.rate", std::iter::once("t".into()));
+        let rows = [client(1, &[other, wanted].concat())];
+        let page = page_of(&rows, &["app.admin.".into(), "app.producer.".into()]);
+        assert_eq!(page.matches("\nsordini_client_").count(), 1, "{page}");
+        assert!(page.contains("\nsordini_client_app_producer_rate{"), "{page}");
     }
 
     #[test]

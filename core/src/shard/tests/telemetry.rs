@@ -16,6 +16,38 @@ fn is_advertised(rig: &mut Rig) -> bool {
     rig.ask::<_, ApiVersionsResponse>(&request, 3).api_keys.iter().any(|api| api.api_key == 72)
 }
 
+fn payloads(rig: &Rig) -> Vec<Bytes> {
+    let mut rows = Vec::new();
+    rig.shard.report(rig.now, &mut Place::Start, usize::MAX, &mut rows);
+    let payload = |row| if let Row::ClientMetrics(row) = row { Some(row.payload) } else { None };
+    rows.into_iter().filter_map(payload).collect()
+}
+
+#[test]
+fn nothing_is_kept_of_a_client_of_which_nothing_is_requested() {
+    let rig = &mut coordinating(&[]);
+    let client_instance_id = sordini_wire::primitive::Uuid([7; 16]);
+    for (set, is_kept) in [
+        (&[][..], false),
+        (&[("interval.ms", "1000")], false),
+        (&[("metrics", "*")], true),
+        (&[("match", "client_id=nobody")], false),
+    ] {
+        assert_eq!(configure(rig, (CLIENT_METRICS, "s"), set), 0);
+        let request = GetTelemetrySubscriptionsRequest { client_instance_id, ..Default::default() };
+        let got: GetTelemetrySubscriptionsResponse = rig.ask(&request, 0);
+        let request = PushTelemetryRequest {
+            client_instance_id,
+            subscription_id: got.subscription_id,
+            metrics: vec![1].into(),
+            ..Default::default()
+        };
+        assert_eq!(rig.ask::<_, PushTelemetryResponse>(&request, 0).error_code, 0, "{set:?}");
+        assert_eq!(payloads(rig).len(), usize::from(is_kept), "{set:?}");
+        assert_eq!(rig.shard.requested_metrics(client_instance_id).is_some(), is_kept, "{set:?}");
+    }
+}
+
 #[test]
 fn a_client_pushes_what_its_subscriptions_ask_for() {
     let rig = &mut coordinating(&[]);
@@ -41,14 +73,9 @@ fn a_client_pushes_what_its_subscriptions_ask_for() {
         [push(rig, vec![0; (1 << 20) + 1]), push(rig, vec![1]), push(rig, vec![2])],
         [118, 0, 89]
     );
-    let payloads = |rig: &Rig| {
-        let mut rows = Vec::new();
-        rig.shard.report(rig.now, &mut Place::Start, usize::MAX, &mut rows);
-        let payload =
-            |row| if let Row::ClientMetrics(row) = row { Some(row.payload) } else { None };
-        rows.into_iter().filter_map(payload).collect::<Vec<_>>()
-    };
     assert_eq!(payloads(rig), [Bytes::from_static(&[1])]);
+    let requested = rig.shard.requested_metrics(got.client_instance_id);
+    assert_eq!(requested.as_deref(), Some(&["a.".to_owned()][..]));
     assert_eq!(configure(rig, (CLIENT_METRICS, "a."), &[("metrics", "*")]), 0);
     rig.wait(1000);
     assert_eq!(push(rig, vec![3]), 117, "UNKNOWN_SUBSCRIPTION_ID");
@@ -61,6 +88,7 @@ fn an_invalid_subscription_is_refused() {
     let rig = &mut coordinating(&[]);
     let invalid = [
         ("interval.ms", "99", 42),
+        ("interval.ms", "bbb", 40),
         ("x", "1", 42),
         ("match", "x=1", 40),
         ("match", "client_id=(", 40),
