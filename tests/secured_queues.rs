@@ -40,6 +40,32 @@ fn a_share_group_continues_after_a_kill_with_a_token_and_after_a_restore() {
 }
 
 #[test]
+fn a_deleted_users_tokens_are_listed_and_revoked_and_differing_keys_issue_none() {
+    let key = |key: &str| vec!["--set".to_owned(), format!("delegation.token.secret.key={key}")];
+    let mut cluster = SecuredCluster::found(|_, _| key("first"));
+    cluster.ok(1, "user add alice", "wonder\n");
+    let request = CreateDelegationTokenRequest {
+        owner_principal_type: Some("User".into()),
+        owner_principal_name: Some("alice".into()),
+        ..Default::default()
+    };
+    let id = cluster.client(1).call(&request).expect("a response").token_id;
+    let deleted = cluster.run(1, "user delete alice", "");
+    assert!(deleted.status.success() && deleted.stdout.is_empty());
+    let said = text(&deleted.stderr);
+    assert!(said.contains(&format!("\n  {id} acts as alice")), "{said}");
+    let revoke = "user delete alice --revoke-tokens";
+    assert_eq!(cluster.ok(2, revoke, ""), format!("revoked the token {id} of alice\n"));
+    assert!(text(&cluster.run(2, revoke, "").stderr).contains("there is no SCRAM user alice"));
+
+    // A node that has restarted is not the controller.
+    cluster.restart(3, &key("second"));
+    let refused = cluster.client(3).call(&request).expect("a response");
+    assert_eq!((refused.error_code, refused.hmac.len()), (61, 0));
+    assert_eq!(cluster.client(2).call(&request).expect("a response").hmac.len(), 64);
+}
+
+#[test]
 fn dead_letters_are_written_after_a_restart_without_any_member() {
     let mut cluster = SecuredCluster::found(|_, _| Vec::new());
     cluster.ok(1, "topic create jobs --replicas 3", "");

@@ -6,12 +6,13 @@ use sordini_wire::message::{
     alter_share_group_offsets, alter_user_scram_credentials, api_versions, consumer_group_describe,
     create_acls, create_delegation_token, create_partitions, create_topics, delete_acls,
     delete_groups, delete_records, delete_share_group_offsets, delete_topics, describe_acls,
-    describe_client_quotas, describe_cluster, describe_configs, describe_groups, describe_log_dirs,
-    describe_quorum, describe_share_group_offsets, describe_user_scram_credentials, elect_leaders,
-    end_txn, fetch, find_coordinator, heartbeat, incremental_alter_configs, init_producer_id,
-    join_group, leave_group, list_groups, list_offsets, list_partition_reassignments, metadata,
-    offset_commit, offset_fetch, offset_for_leader_epoch, produce, sasl_authenticate,
-    sasl_handshake, share_acknowledge, share_fetch, share_group_describe, share_group_heartbeat,
+    describe_client_quotas, describe_cluster, describe_configs, describe_delegation_token,
+    describe_groups, describe_log_dirs, describe_quorum, describe_share_group_offsets,
+    describe_user_scram_credentials, elect_leaders, end_txn, expire_delegation_token, fetch,
+    find_coordinator, heartbeat, incremental_alter_configs, init_producer_id, join_group,
+    leave_group, list_groups, list_offsets, list_partition_reassignments, metadata, offset_commit,
+    offset_fetch, offset_for_leader_epoch, produce, sasl_authenticate, sasl_handshake,
+    share_acknowledge, share_fetch, share_group_describe, share_group_heartbeat,
     streams_group_describe, streams_group_heartbeat, sync_group, update_features,
 };
 
@@ -80,6 +81,8 @@ pairs! {
     sasl_handshake: SaslHandshakeRequest => SaslHandshakeResponse;
     sasl_authenticate: SaslAuthenticateRequest => SaslAuthenticateResponse;
     create_delegation_token: CreateDelegationTokenRequest => CreateDelegationTokenResponse;
+    describe_delegation_token: DescribeDelegationTokenRequest => DescribeDelegationTokenResponse;
+    expire_delegation_token: ExpireDelegationTokenRequest => ExpireDelegationTokenResponse;
     describe_user_scram_credentials: DescribeUserScramCredentialsRequest => DescribeUserScramCredentialsResponse;
     alter_user_scram_credentials: AlterUserScramCredentialsRequest => AlterUserScramCredentialsResponse;
     describe_client_quotas: DescribeClientQuotasRequest => DescribeClientQuotasResponse;

@@ -318,7 +318,7 @@ impl Shard {
     /// Hands the node's answers to their sessions. A session that has got room again is taken up in the same step.
     fn answer(&mut self, now: Now, out: &mut Outbox) {
         self.charge(now);
-        self.add_token_hmacs();
+        self.add_token_hmacs(out);
         let (sessions, requests) = (&mut self.sessions, &mut self.requests);
         let mut done = |key, since| requests.add(key, now.mono - since);
         let mut of_peers = Vec::new();

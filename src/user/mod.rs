@@ -2,6 +2,8 @@
 //!
 //! A password is hashed here, thousands of times; the broker never sees it.
 
+mod tokens;
+
 use crate::cli::BrokerArg;
 use crate::output::{print, table, visible};
 use anyhow::{Context, Result, ensure};
@@ -58,6 +60,9 @@ pub struct DeleteArgs {
     /// Names of the users
     #[arg(required = true)]
     names: Vec<String>,
+    /// Also revoke their delegation tokens, which otherwise stay valid; needs a super user
+    #[arg(long)]
+    revoke_tokens: bool,
     #[command(flatten)]
     broker: BrokerArg,
 }
@@ -140,6 +145,10 @@ fn delete(args: &DeleteArgs) -> Result<()> {
     let mut deletions = Vec::new();
     for name in &args.names {
         let user = known.results.iter().find(|user| *user.user == **name);
+        // The tokens of a user who was deleted earlier can still be revoked.
+        if user.is_none() && args.revoke_tokens && !tokens::live(&mut cluster, name)?.is_empty() {
+            continue;
+        }
         let user = user.with_context(|| format!("there is no SCRAM user {name}"))?;
         deletions.extend(user.credential_infos.iter().map(|info| ScramCredentialDeletion {
             name: name.as_str().into(),
@@ -147,7 +156,16 @@ fn delete(args: &DeleteArgs) -> Result<()> {
             ..Default::default()
         }));
     }
-    alter(&args.broker, AlterUserScramCredentialsRequest { deletions, ..Default::default() })
+    if !deletions.is_empty() {
+        alter(&args.broker, AlterUserScramCredentialsRequest { deletions, ..Default::default() })?;
+    }
+    match args.revoke_tokens {
+        true => args.names.iter().try_for_each(|name| tokens::revoke(&mut cluster, name)),
+        false => {
+            tokens::warn(&mut cluster, &args.names);
+            Ok(())
+        }
+    }
 }
 
 fn alter(broker: &BrokerArg, request: AlterUserScramCredentialsRequest) -> Result<()> {
@@ -176,5 +194,7 @@ Examples:
 
 const DELETE_EXAMPLES: &str = "Examples:
   sordini user delete alice bob
+  sordini user delete alice --revoke-tokens    also after alice was deleted
 
-Existing connections stay open.";
+Existing connections stay open. Delegation tokens that stay valid are listed on standard error, as
+far as you may describe them.";

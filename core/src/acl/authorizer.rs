@@ -86,8 +86,22 @@ impl Authorizer {
         kind: Kind,
         name: &str,
     ) -> bool {
+        let is_open =
+            || self.allows_without_acl && acls.about.covering(kind, name).next().is_none();
+        self.decision(acls, asker, operation, kind, name).unwrap_or_else(is_open)
+    }
+
+    /// What `super.users` and the entries decide; none if no entry applies.
+    pub(super) fn decision(
+        &self,
+        acls: &Acls,
+        asker: Asker<'_>,
+        operation: Operation,
+        kind: Kind,
+        name: &str,
+    ) -> Option<bool> {
         if self.super_users.contains(asker.principal) {
-            return true;
+            return Some(true);
         }
         let host = asker.host.map(|host| host.to_canonical());
         let lists = [asker.principal, &EVERYBODY].into_iter().filter_map(|who| acls.of.get(who));
@@ -95,12 +109,12 @@ impl Authorizer {
         let mut is_allowed = false;
         for grant in grants {
             match says(grant, host, operation) {
-                Some(false) => return false,
+                Some(false) => return Some(false),
                 Some(true) => is_allowed = true,
                 None => {}
             }
         }
-        is_allowed || self.allows_without_acl && acls.about.covering(kind, name).next().is_none()
+        is_allowed.then_some(true)
     }
 
     /// Whether there can be a thing of this kind with which somebody may do something: an entry

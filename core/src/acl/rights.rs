@@ -2,6 +2,7 @@
 
 use super::authorizer::{Asker, Authorizer};
 use super::{Acls, CLUSTER, Kind, Operation};
+use crate::auth::Principal;
 use crate::config::broker::BrokerConfig;
 use crate::metadata::Metadata;
 
@@ -72,7 +73,32 @@ impl<'a> Rights<'a> {
         })
     }
 
-    /// The same with the cluster.
+    /// The same for an operation that lets the asker act as `owner`. If that is a super user,
+    /// `allow.everyone.if.no.acl.found` does not apply, since it would void every ACL.
+    pub(crate) fn may_for(
+        &self,
+        owner: &Principal,
+        operation: Operation,
+        kind: Kind,
+        name: &str,
+    ) -> bool {
+        self.may(operation, kind, name)
+            && self.0.is_none_or(|Checked { authorizer, acls, asker }| {
+                let is_allowed = !authorizer.super_users.contains(owner)
+                    || authorizer.decision(acls, asker, operation, kind, name) == Some(true);
+                if let Some(denials) = asker.denials.filter(|_| !is_allowed) {
+                    denials.note(operation, kind, name);
+                }
+                is_allowed
+            })
+    }
+
+    /// Whether there is an authorizer, and the asker is one of its super users.
+    pub(crate) fn is_super_user(&self) -> bool {
+        self.0.is_some_and(|all| all.authorizer.super_users.contains(all.asker.principal))
+    }
+
+    /// The same as [`Self::may`] with the cluster.
     pub fn may_cluster(&self, operation: Operation) -> bool {
         self.may(operation, Kind::Cluster, CLUSTER)
     }

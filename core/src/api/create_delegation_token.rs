@@ -4,7 +4,8 @@
 //!
 //! Rejected, in Kafka's order: a client that has not authenticated or has done so with a token, an
 //! owner for whom it may not create tokens, a principal that is no user, and a broker without a
-//! secret key. Beyond the limits below, the error is POLICY_VIOLATION.
+//! secret key. Beyond the limits below, the error is POLICY_VIOLATION. A node whose key is not the
+//! controller's responds with DELEGATION_TOKEN_AUTH_DISABLED.
 
 use super::refusal::token_timestamp;
 use super::{Stop, tokens};
@@ -50,8 +51,9 @@ pub fn handle(
         let anonymous = Principal::default();
         return Ok(Served::now(response(ErrorCode::UNKNOWN_SERVER_ERROR, &anonymous, &anonymous)));
     };
-    let may_create =
-        || node.rights(ctx).may(Operation::CreateTokens, Kind::User, &owner.to_string());
+    let may_create = || {
+        node.rights(ctx).may_for(&owner, Operation::CreateTokens, Kind::User, &owner.to_string())
+    };
     let checked = tokens::check_client(node, ctx).and_then(|()| match () {
         () if owner != requester && !may_create() => {
             Err(ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED)
@@ -69,6 +71,8 @@ pub fn handle(
             issue_timestamp_ms: token.issued_ms,
             expiry_timestamp_ms: token.expires_ms,
             max_timestamp_ms: token.ends_ms,
+            // The client's node compares this with its own HMAC, and puts that in its place.
+            hmac: token.credentials[0].salt.clone().into(),
             token_id: token.id.into(),
             ..response(ErrorCode::NONE, &owner, &requester)
         },

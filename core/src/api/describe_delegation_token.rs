@@ -39,10 +39,11 @@ pub fn handle(
         let mut principals = [&token.owner, &token.requester].into_iter().chain(&token.renewers);
         let is_named =
             |named: &BTreeSet<_>| principals.any(|p| named.contains(&(&p.kind, &p.name)));
+        let may = |operation, kind, name: &str| rights.may_for(&token.owner, operation, kind, name);
         let is_visible = || {
             token.belongs_to(&ctx.request.principal)
-                || rights.may(Operation::Describe, Kind::DelegationToken, &token.id)
-                || rights.may(Operation::DescribeTokens, Kind::User, &token.owner.to_string())
+                || may(Operation::Describe, Kind::DelegationToken, &token.id)
+                || may(Operation::DescribeTokens, Kind::User, &token.owner.to_string())
         };
         !token.has_expired(ctx.now.wall) && named.as_ref().is_none_or(is_named) && is_visible()
     };

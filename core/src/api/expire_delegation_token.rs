@@ -1,7 +1,8 @@
 //! ExpireDelegationToken (key 40, versions 1-2): ends a delegation token (KIP-48).
 //!
 //! 2: flexible. A negative period removes it at once. Connections that have logged in stay open.
-//! Only its owner, requester and renewers may do that, and not when logged in with a token.
+//! Only its owner, requester and renewers and super users may do that, and not when logged in with
+//! a token.
 
 use super::refusal::token_timestamp;
 use super::{Stop, tokens};
@@ -36,6 +37,9 @@ pub fn handle(
 /// Returns the new expiry time.
 fn expire(admin: &mut Admin<'_>, request: &ExpireDelegationTokenRequest) -> Result<i64, ErrorCode> {
     let (mut token, now) = (tokens::find(admin, &request.hmac)?, admin.now.wall);
+    if !admin.rights().is_super_user() {
+        tokens::check_own(admin, &token)?;
+    }
     if request.expiry_time_period_ms < 0 {
         admin.draft.put(MetadataRecord::TokenRemoved { id: token.id });
         return Ok(now.0);

@@ -36,6 +36,7 @@ pub fn handle(
 /// Returns the new expiry time.
 fn renew(admin: &mut Admin<'_>, request: &RenewDelegationTokenRequest) -> Result<i64, ErrorCode> {
     let (mut token, now) = (tokens::find(admin, &request.hmac)?, admin.now.wall);
+    tokens::check_own(admin, &token)?;
     if token.has_expired(now) {
         return Err(ErrorCode::DELEGATION_TOKEN_EXPIRED);
     }

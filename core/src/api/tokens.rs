@@ -1,9 +1,10 @@
 //! What the delegation token APIs have in common.
 
+use super::refusal::token_timestamp;
 use super::{Stop, everywhere, needs_controller, wait_for_room};
 use crate::auth::Principal;
 use crate::auth::accounts::Verdict;
-use crate::auth::confidence::Hidden;
+use crate::auth::confidence::{Confidence, Hidden};
 use crate::auth::delegation::{self, Token};
 use crate::base::{Call, RequestId};
 use crate::config::listener::Secret;
@@ -11,7 +12,7 @@ use crate::metadata::FeatureLevel;
 use crate::metadata::draft::Admin;
 use crate::node::{Node, TurnContext};
 use crate::response::Response;
-use crate::seam::Body;
+use crate::seam::{Body, Fact};
 use crate::waits::Served;
 use bytes::Bytes;
 use sordini_wire::api::ApiKey;
@@ -52,7 +53,7 @@ pub(super) fn change<R: Into<Response>>(
     Ok(Served::after(everywhere(node, need), response))
 }
 
-/// The token with this HMAC, if it belongs to the client.
+/// The token with this HMAC.
 pub(super) fn find(admin: &mut Admin<'_>, hmac: &[u8]) -> Result<Token, ErrorCode> {
     let tokens = admin.draft.metadata().tokens();
     // A recording has no HMACs, so it keeps the result.
@@ -68,19 +69,66 @@ pub(super) fn find(admin: &mut Admin<'_>, hmac: &[u8]) -> Result<Token, ErrorCod
     let Verdict::Known { user: id, .. } = found else {
         return Err(ErrorCode::DELEGATION_TOKEN_NOT_FOUND);
     };
-    let token = tokens.get(&id).ok_or(ErrorCode::DELEGATION_TOKEN_NOT_FOUND)?;
+    tokens.get(&id).cloned().ok_or(ErrorCode::DELEGATION_TOKEN_NOT_FOUND)
+}
+
+/// Whether a token belongs to the client.
+pub(super) fn check_own(admin: &Admin<'_>, token: &Token) -> Result<(), ErrorCode> {
     let is_own = token.belongs_to(admin.asker.principal);
-    is_own.then(|| token.clone()).ok_or(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH)
+    is_own.then_some(()).ok_or(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH)
+}
+
+/// Replaces the fingerprint in a new token's response by the HMAC. If the controller has used
+/// another key, no node would accept that HMAC, and the response becomes an error.
+fn complete(
+    key: &Secret,
+    confidence: &mut Confidence,
+    response: &mut CreateDelegationTokenResponse,
+    facts: &mut Vec<Fact>,
+) {
+    let hmac = delegation::hmac(key, &response.token_id);
+    // A recording has no key, so it keeps the result.
+    let compare = || match delegation::fingerprint(&hmac) == response.hmac {
+        true => Verdict::More(Hidden::default()),
+        false => Verdict::Unknown(Str::EMPTY),
+    };
+    // Controllers of earlier releases send no fingerprint.
+    if response.hmac.is_empty() || matches!(confidence.verdict(compare), Verdict::More(_)) {
+        response.hmac = hmac.into();
+        return;
+    }
+    facts.push(Fact::Warning(format!(
+        "the new delegation token {} was withheld from its client, because this node and the \
+         controller have different values of delegation.token.secret.key; make them equal",
+        response.token_id
+    )));
+    let code = ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED;
+    let timestamp = token_timestamp(code);
+    *response = CreateDelegationTokenResponse {
+        error_code: code.0,
+        issue_timestamp_ms: timestamp,
+        expiry_timestamp_ms: timestamp,
+        max_timestamp_ms: timestamp,
+        token_id: Str::EMPTY,
+        hmac: Bytes::new(),
+        ..std::mem::take(response)
+    };
 }
 
 /// Adds the HMACs to a response as it leaves for its client, if its API has any.
-pub(crate) fn add_hmacs(key: &Secret, (api, version): (i16, i16), body: &mut Body) {
+pub(crate) fn add_hmacs(
+    key: &Secret,
+    confidence: &mut Confidence,
+    (api, version): (i16, i16),
+    body: &mut Body,
+    facts: &mut Vec<Fact>,
+) {
     let hmac = |id: &Str| Bytes::from(delegation::hmac(key, id));
     let signed = match ApiKey(api) {
         ApiKey::CREATE_DELEGATION_TOKEN => {
             rewrite(api, version, body, |response: &mut CreateDelegationTokenResponse| {
                 if response.error_code == 0 {
-                    response.hmac = hmac(&response.token_id);
+                    complete(key, confidence, response, facts);
                 }
             })
         }

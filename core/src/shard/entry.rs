@@ -180,12 +180,13 @@ impl Shard {
     }
 
     /// Completes the responses that show delegation tokens.
-    pub(super) fn add_token_hmacs(&mut self) {
+    pub(super) fn add_token_hmacs(&mut self, out: &mut Outbox) {
         let Some(key) = &self.node.local.config.tokens.key else { return };
         for (id, reply) in self.node.waits.replies_mut() {
             let asked = self.sessions.get(&id.conn).and_then(|session| session.asked(id.seq));
             if let (Some((api, version, _)), Reply::Answer(body)) = (asked, reply) {
-                api::tokens::add_hmacs(key, (api, version), body);
+                let confidence = &mut self.node.confidence;
+                api::tokens::add_hmacs(key, confidence, (api, version), body, &mut out.facts);
             }
         }
     }

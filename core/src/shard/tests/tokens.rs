@@ -2,9 +2,11 @@
 
 use super::entry::{asking, prove, prove_as};
 use super::*;
+use crate::acl::{Kind, Operation};
 use crate::auth::Principal;
 use crate::auth::scram::{Hash, client::Client};
 use base64::Engine;
+use sordini_wire::message::create_acls::*;
 use sordini_wire::message::create_delegation_token::*;
 use sordini_wire::message::describe_delegation_token::*;
 use sordini_wire::message::expire_delegation_token::*;
@@ -137,4 +139,67 @@ fn a_token_ends_at_its_time_or_when_it_is_revoked() {
     assert!(!log_in(rig, Some(&renewed)) && log_in(rig, None));
     issue(rig);
     assert_eq!(rig.shard.node().metadata().tokens().len(), 1);
+}
+
+/// A broker that allows whatever no ACL speaks of, with the super user `root`.
+fn permissive() -> Rig {
+    let authorizer = [
+        ("authorizer.class.name", crate::acl::authorizer::CLASS),
+        ("allow.everyone.if.no.acl.found", "true"),
+        ("super.users", "User:root"),
+    ];
+    alice(&[&KEY[..], &authorizer].concat())
+}
+
+fn be(rig: &mut Rig, user: &'static str) {
+    rig.shard.sessions.get_mut(&CONN).expect("open").principal = Principal::user(user);
+}
+
+#[test]
+fn a_super_user_can_revoke_any_token() {
+    let rig = &mut permissive();
+    let token = issue(rig);
+    let hmac = token.hmac.clone();
+    let revoke =
+        ExpireDelegationTokenRequest { hmac, expiry_time_period_ms: -1, ..Default::default() };
+    be(rig, "bob");
+    assert_eq!(rig.ask::<_, ExpireDelegationTokenResponse>(&revoke, 2).error_code, 63);
+    be(rig, "root");
+    assert_eq!(renew(rig, &token.hmac).error_code, 63);
+    assert_eq!(rig.ask::<_, ExpireDelegationTokenResponse>(&revoke, 2).error_code, 0);
+    assert!(!log_in(rig, Some(&token)));
+}
+
+#[test]
+fn creating_or_seeing_a_super_users_token_takes_an_acl() {
+    let rig = &mut permissive();
+    let create_for = |rig: &mut Rig, owner: &'static str| {
+        let request = CreateDelegationTokenRequest {
+            owner_principal_type: Some("User".into()),
+            owner_principal_name: Some(owner.into()),
+            ..Default::default()
+        };
+        rig.ask::<_, CreateDelegationTokenResponse>(&request, 3).error_code
+    };
+    assert_eq!([create_for(rig, "bob"), create_for(rig, "root")], [0, 65]);
+    be(rig, "root");
+    issue(rig);
+    be(rig, "carol");
+    let all = DescribeDelegationTokenRequest { owners: None, ..Default::default() };
+    let seen = rig.ask::<_, DescribeDelegationTokenResponse>(&all, 3).tokens;
+    assert_eq!(seen.iter().map(|token| &*token.principal_name).collect::<Vec<_>>(), ["bob"]);
+
+    let creations = vec![AclCreation {
+        resource_type: Kind::User as i8,
+        resource_name: "User:root".into(),
+        resource_pattern_type: 3,
+        principal: "User:carol".into(),
+        host: "*".into(),
+        operation: Operation::CreateTokens as i8,
+        permission_type: 3,
+        ..Default::default()
+    }];
+    let request = CreateAclsRequest { creations, ..Default::default() };
+    assert_eq!(rig.ask::<_, CreateAclsResponse>(&request, 3).results[0].error_code, 0);
+    assert_eq!(create_for(rig, "root"), 0);
 }
