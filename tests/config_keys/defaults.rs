@@ -75,6 +75,7 @@ fn describe_configs_reports_derived_defaults() {
 #[test]
 fn only_a_derived_default_differs_from_the_reference() {
     let all = described("1", &[]);
+    assert_eq!(all["broker.id"].value.as_deref(), Some("1"));
     for row in given_keys().filter(|row| table::BROKER.iter().any(|known| known.name == row.name)) {
         let entry = &all[row.name];
         if DERIVED_DEFAULTS.contains(&row.name) {

@@ -207,9 +207,18 @@ fn broker_entry(row: &Row, said: Option<&str>, synonyms: Vec<Synonym>) -> Entry 
 
 fn of_broker(admin: &Admin<'_>) -> Vec<Entry> {
     let lookup = admin.lookup();
+    let node = admin.node().0.to_string();
     let entry = |name: &str| {
-        let said = lookup.broker(name).map(|(value, _)| value);
-        let entry = broker_entry(table::given(name)?, said, lookup.synonyms(name));
+        let mut said = lookup.broker(name).map(|(value, _)| value);
+        let mut synonyms = lookup.synonyms(name);
+        // As in Kafka, the older key shows the node's ID however that was given.
+        if name == "broker.id" && said != Some(&node) {
+            said = Some(&node);
+            synonyms.retain(|synonym| synonym.layer == Layer::Default);
+            let value = Some(node.clone());
+            synonyms.insert(0, Synonym { name: name.into(), value, layer: Layer::Given });
+        }
+        let entry = broker_entry(table::given(name)?, said, synonyms);
         Some(Entry { name: name.into(), ..entry })
     };
     let listed = [table::BROKER, table::FIXED, table::INERT].into_iter().flatten();

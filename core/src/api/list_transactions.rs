@@ -1,6 +1,7 @@
 //! ListTransactions (key 66, versions 0-2): the transactional ids of this node (KIP-664).
 //!
-//! 1: only those that are open for long (KIP-994). 2: only ids that match a pattern (KIP-1152).
+//! 1: only those whose last transaction began long ago (KIP-994). 2: only ids that match a pattern
+//! (KIP-1152).
 
 use super::Stop;
 use crate::acl::{Kind, Operation};
@@ -49,10 +50,10 @@ pub fn handle(
     let producers = BTreeSet::from_iter(request.producer_id_filters);
     let of_producer =
         |saved: &Saved| producers.is_empty() || producers.contains(&saved.producer.id);
-    let open_ms = |saved: &Saved| ctx.now.wall.0.saturating_sub(saved.started_ms);
-    let is_open = |saved: &Saved| saved.status == Status::Ongoing || saved.status.is_ending();
+    let age_ms = |saved: &Saved| ctx.now.wall.0.saturating_sub(saved.started_ms);
     let is_long = |saved: &Saved| {
-        request.duration_filter < 0 || is_open(saved) && open_ms(saved) > request.duration_filter
+        request.duration_filter < 0
+            || saved.started_ms >= 0 && age_ms(saved) > request.duration_filter
     };
     let rights = node.rights(ctx).quiet();
     let listed = all.into_iter().filter(|(id, saved)| {

@@ -199,6 +199,30 @@ fn irregular(n: u64, bits: usize) -> String {
 }
 
 #[test]
+fn a_duration_filter_includes_completed_transactions_but_no_unused_id() {
+    use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
+    let mut rig = Rig::configured(&[]);
+    rig.init("unused");
+    let producer = rig.init("done");
+    let abort = EndTxnRequest {
+        transactional_id: "done".into(),
+        producer_id: producer.producer_id,
+        producer_epoch: producer.producer_epoch,
+        ..Default::default()
+    };
+    assert_eq!(rig.ask::<_, EndTxnResponse>(&abort, 5).error_code, 0);
+    rig.wait(2000);
+    let mut list = |duration_filter| {
+        let request = ListTransactionsRequest { duration_filter, ..Default::default() };
+        let listed = rig.ask::<_, ListTransactionsResponse>(&request, 1).transaction_states;
+        let shown =
+            |one: TransactionState| format!("{} {}", one.transactional_id, one.transaction_state);
+        listed.into_iter().map(shown).collect::<Vec<_>>().join(", ")
+    };
+    assert_eq!([list(1000), list(60_000)], ["done CompleteAbort", ""]);
+}
+
+#[test]
 fn list_transactions_refuses_a_pattern_that_takes_too_long() {
     let mut rig = Rig::configured(&[]);
     (1..=20).for_each(|n| assert_eq!(rig.init(&irregular(n, 200)).error_code, 0));
