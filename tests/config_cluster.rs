@@ -188,6 +188,15 @@ fn only_an_existing_single_broker_is_exempt_and_only_from_membership_refusals() 
 }
 
 #[test]
+fn a_plaintext_peer_port_beyond_loopback_is_warned_of() {
+    let (scratch, layout) = (scratch(), Layout::new());
+    let everywhere = layout.peer(1).replace("127.0.0.1", "0.0.0.0");
+    let config = layout.config(1, "PLAINTEXT", "PLAINTEXT").replace(&layout.peer(1), &everywhere);
+    let node = Node::launch(scratch.path(), "1", &(config + &layout.voters()));
+    node.logs(&format!("the peer port {everywhere} is open without authentication"));
+}
+
+#[test]
 fn sasl_between_nodes_is_refused_and_an_open_peer_port_is_warned_of() {
     let (scratch, layout) = (scratch(), Layout::new());
     let dir = scratch.path();

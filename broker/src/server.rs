@@ -116,8 +116,9 @@ impl Bound {
             }
         };
         let listeners = listeners.map_or_else(|| bind(&settings, &signals), Ok)?;
-        let bound = listeners.addrs()?.into_iter().filter(|(id, _)| *id != ListenerId::PEERS);
-        let addresses: Vec<SocketAddr> = bound.map(|(_, address)| address).collect();
+        let (peer_port, bound): (Vec<_>, Vec<_>) =
+            listeners.addrs()?.into_iter().partition(|(id, _)| *id == ListenerId::PEERS);
+        let addresses: Vec<SocketAddr> = bound.into_iter().map(|(_, address)| address).collect();
         let mut config = settings.config(&addresses).map_err(|why| given.locate(why))?;
         config.joins = joined.is_some();
         config.cluster_id = joined.or(config.cluster_id);
@@ -127,7 +128,7 @@ impl Bound {
             (config.members, config.roster) = (peers.nodes(), roster.encode());
             config.addresses = peers.addresses();
         }
-        warn_of_risks(&settings, &config, &addresses);
+        warn_of_risks(&settings, &config, &addresses, peer_port.first().map(|(_, at)| *at));
         let is_open = settings.ports()[..addresses.len()].iter().any(|port| port.is_open);
         let (memory, tiering_memory) = MemoryBudget::of(&config).split(store.is_some());
         let defaults = Options::default();
@@ -396,14 +397,19 @@ fn bind(settings: &Settings, signals: &StartupSignals) -> Result<Listeners> {
 }
 
 /// Warns of a configuration that works, but probably not as intended.
-fn warn_of_risks(settings: &Settings, config: &BrokerConfig, bound: &[SocketAddr]) {
+fn warn_of_risks(
+    settings: &Settings,
+    config: &BrokerConfig,
+    bound: &[SocketAddr],
+    peer_port: Option<SocketAddr>,
+) {
     if config.members.len() == 2 && !config.joins {
         tracing::warn!(
             "a cluster of two nodes tolerates no failure, because writes need both; use three to \
              tolerate one"
         );
     }
-    warn_of_open_ports(settings.ports(), bound, config.authorizer.is_some());
+    warn_of_open_ports(settings.ports(), bound, peer_port, config.authorizer.is_some());
     for (n, (bound, advertised)) in bound.iter().zip(&config.endpoints).enumerate() {
         if bound.ip().is_unspecified() && !settings.is_advertised(n) {
             tracing::warn!(
@@ -417,16 +423,22 @@ fn warn_of_risks(settings: &Settings, config: &BrokerConfig, bound: &[SocketAddr
 }
 
 /// Warns of ports without authentication: all of them if any client listener is secured, and
-/// otherwise the client listeners that other machines can reach.
-fn warn_of_open_ports(mut ports: Vec<Port>, bound: &[SocketAddr], has_authorizer: bool) {
+/// otherwise those that other machines can reach.
+fn warn_of_open_ports(
+    mut ports: Vec<Port>,
+    bound: &[SocketAddr],
+    peer_port: Option<SocketAddr>,
+    has_authorizer: bool,
+) {
+    let is_exposed = |at: &SocketAddr| !at.ip().to_canonical().is_loopback();
     let is_secure = |port: &Port| port.protocol.tls || port.protocol.sasl;
     let is_secured = has_authorizer || ports[..bound.len()].iter().any(is_secure);
     for (n, port) in ports.iter_mut().enumerate().filter(|(_, port)| port.is_open) {
         let bound = bound.get(n);
-        if is_secured {
+        if is_secured || bound.is_none() && peer_port.as_ref().is_some_and(is_exposed) {
             port.address.port = bound.map_or(port.address.port, SocketAddr::port);
             tracing::warn!("{}", port.warning());
-        } else if let Some(bound) = bound.filter(|at| !at.ip().to_canonical().is_loopback()) {
+        } else if let Some(bound) = bound.filter(|at| is_exposed(at)) {
             tracing::warn!(
                 "listening on {bound} without authentication: anyone who can reach it may read, \
                  write and delete all data; see docs/security.md to enable SASL or mTLS"
