@@ -9,24 +9,38 @@ use sordini_core::metadata::remote::{OWNER_PREFIX, Owner};
 use sordini_core::seam::store::{StoreErrorKind, StoreOk, StoreRequest};
 use sordini_store::{Location, Options, Store};
 use std::hash::{BuildHasher, RandomState};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const BODY: Bytes = Bytes::from_static(b"Written by `sordini config check`; safe to delete.\n");
 
 /// Returns what has worked, and whether the prefix is claimed.
 pub fn probe(url: &str, remote: &RemoteSettings) -> Result<String> {
-    let location = url.parse()?;
-    let missing: Vec<&Path> = match &location {
-        Location::Directory(root) => root.ancestors().take_while(|path| !path.exists()).collect(),
-        Location::S3 { .. } => Vec::new(),
+    let mut location = url.parse()?;
+    let stand_in = match &location {
+        Location::Directory(root) if !remote.is_read_only => stand_in(root),
+        _ => None,
     };
+    if let Some(directory) = &stand_in {
+        location = Location::Directory(directory.clone());
+    }
     let timeout = Duration::from_millis(Limits::default().store_timeout_ms);
     let store = Store::at(&location, &Options { timeout, ..options(remote) });
     let outcome = store.and_then(|store| test(&store, remote.is_read_only));
     // A check leaves nothing behind.
-    _ = missing.into_iter().try_for_each(std::fs::remove_dir);
+    _ = stand_in.map(std::fs::remove_dir);
     outcome
+}
+
+/// A directory to test in place of a missing one, where that would be created. The real one could
+/// not be removed afterwards, since other checks and nodes may have begun to use it.
+fn stand_in(root: &Path) -> Option<PathBuf> {
+    let outermost = root.ancestors().take_while(|path| path.symlink_metadata().is_err()).last()?;
+    Some(outermost.with_file_name(format!(".sordini-{}", unique_name())))
+}
+
+fn unique_name() -> String {
+    format!("config-check-{:016x}", RandomState::new().hash_one(()))
 }
 
 fn test(store: &Store, is_read_only: bool) -> Result<String> {
@@ -41,7 +55,7 @@ fn test(store: &Store, is_read_only: bool) -> Result<String> {
     if is_read_only {
         return Ok(format!("list works (read-only). {claim}"));
     }
-    let key = format!("config-check-{:016x}", RandomState::new().hash_one(()));
+    let key = unique_name();
     let put = store.execute(StoreRequest::Create { key: key.clone(), body: vec![BODY] });
     let tested = put.context("cannot put").and_then(|_| test_object(store, &key));
     // Also after a failure, which may have had an effect.
@@ -61,5 +75,24 @@ fn test_object(store: &Store, key: &str) -> Result<()> {
             "the store ignores If-None-Match, so two clusters could claim one prefix; use a \
              version with conditional writes"
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sordini_core::config::broker::BrokerConfig;
+
+    #[test]
+    fn concurrent_checks_of_a_missing_directory_all_pass() {
+        let dir = tempfile::tempdir().expect("a scratch directory");
+        let url = format!("file://{}/shared/store", dir.path().display());
+        let remote = BrokerConfig::new(Default::default()).expect("the defaults").remote;
+        std::thread::scope(|scope| {
+            for _ in 0..4 {
+                scope.spawn(|| (0..20).for_each(|_| drop(probe(&url, &remote).expect("it works"))));
+            }
+        });
+        assert_eq!(std::fs::read_dir(dir.path()).expect("it is there").count(), 0);
     }
 }
