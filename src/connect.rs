@@ -29,9 +29,9 @@ pub struct BrokerArg {
     #[arg(long, short, value_name = "HOST:PORT")]
     #[arg(visible_aliases = ["bootstrap-server", "brokers"], alias = "bootstrap-servers")]
     broker: Option<Bootstrap>,
-    /// How long to retry connection failures and retriable errors
-    #[arg(long, value_name = "SECONDS", default_value_t = 30)]
-    timeout: u32,
+    /// How long to retry connection failures and retriable errors [default: 30]
+    #[arg(long, value_name = "SECONDS")]
+    timeout: Option<u32>,
     /// Java or librdkafka client properties file with security.protocol, sasl.* and ssl.*
     /// settings [default: $SORDINI_COMMAND_CONFIG]
     #[arg(long, value_name = "FILE")]
@@ -93,7 +93,12 @@ impl BrokerArg {
 
     /// How long to retry.
     pub fn timeout(&self) -> Duration {
-        Duration::from_secs(self.timeout.into())
+        self.given_timeout().unwrap_or(Duration::from_secs(30))
+    }
+
+    /// `--timeout`, if the command line has it.
+    pub fn given_timeout(&self) -> Option<Duration> {
+        self.timeout.map(|seconds| Duration::from_secs(seconds.into()))
     }
 
     /// Removes a `-X` property that the command itself obeys, under any of its `names`.

@@ -2,7 +2,7 @@
 //! existing one, which it keeps.
 
 use crate::cli::BrokerArg;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use sordini_client::admin::{self, NewTopic};
 use sordini_client::connection::{CONNECT_TIMEOUT, Connection};
 use sordini_client::offsets;
@@ -50,8 +50,7 @@ impl Stage {
         settings: &[(&'static str, String)],
     ) -> Result<Stage> {
         let mut stage = Stage::connect(broker)?;
-        let pid = std::process::id();
-        stage.names = (0..topics).map(|n| format!("{name}-{pid}-{n}").into()).collect();
+        stage.names = stage.free_names(name, topics)?;
         match stage.build(shape, settings) {
             Ok(()) => Ok(stage),
             Err(error) => {
@@ -83,6 +82,20 @@ impl Stage {
         })
     }
 
+    /// Names that no topic has. The process ID is not enough, since containers all get the same.
+    fn free_names(&mut self, name: &str, count: usize) -> Result<Vec<Str>> {
+        let mut run = std::process::id();
+        loop {
+            let names: Vec<Str> = (0..count).map(|n| format!("{name}-{run}-{n}").into()).collect();
+            let describe = |cluster: &mut Cluster| cluster.metadata(Some(names.clone()), false);
+            let known = self.cluster.with_retries(LEADER_WAIT, describe)?;
+            if known.topics.iter().all(|topic| topic.partitions.is_empty()) {
+                return Ok(names);
+            }
+            run += 1;
+        }
+    }
+
     fn build(
         &mut self,
         (partitions, replicas): (i32, i16),
@@ -100,10 +113,19 @@ impl Stage {
         self.cluster.with_retries(2 * LEADER_WAIT, |cluster| {
             let is_asked_again = !std::mem::replace(&mut is_first, false);
             let exists = |error: &_| error_code(error) == Some(ErrorCode::TOPIC_ALREADY_EXISTS);
-            let results = admin::create_topics(cluster, &topics, false)?.into_iter();
-            let mut errors = results.filter_map(Result::err);
+            let results = admin::create_topics(cluster, &topics, false)?;
+            if !is_asked_again {
+                // Another run has just taken such a name, and its topic must not be deleted.
+                let mut taken = results.iter().map(|result| result.as_ref().is_err_and(exists));
+                self.names.retain(|_| taken.next() != Some(true));
+            }
+            let mut errors = results.into_iter().filter_map(Result::err);
             errors.find(|error| !(is_asked_again && exists(error))).map_or(Ok(()), Err)
         })?;
+        ensure!(
+            self.names.len() == topics.len(),
+            "another run has taken a topic's name; try again"
+        );
         self.find_leaders(&self.names.clone())
     }
 

@@ -47,7 +47,7 @@ pub struct WatchArgs {
     /// Count an operation as unavailable if it has not succeeded within this time
     #[arg(long, value_name = "SECONDS", default_value = "0.5", value_parser = seconds)]
     stall: Duration,
-    /// Fail if an operation is unavailable for longer than this
+    /// Fail if an operation is unavailable for longer than this [default: --timeout, if given]
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     max_unavailable: Option<Duration>,
     /// Write a timeline page to this file
@@ -115,8 +115,18 @@ pub fn run(args: &WatchArgs) -> Result<()> {
     let partitions = count(args.partitions.into(), "partition");
     eprintln!("watching {partitions} of {} at {entry}", topic.name);
     let mut report = workload::run(args, topic, stages.get(1).map(|stage| &stage.topics[0]))?;
-    if let Some(limit) = args.max_unavailable {
-        report.limit_windows(limit);
+    match (args.max_unavailable, args.broker.given_timeout()) {
+        (Some(limit), _) => report.limit_windows(limit, "--max-unavailable"),
+        (None, Some(timeout)) => report.limit_windows(timeout.max(args.stall), "--timeout"),
+        (None, None) => {
+            if let Some(longest) = report.longest_window() {
+                eprintln!(
+                    "warning: an outage of {:.1} s was not judged; set --max-unavailable to fail \
+                     on one",
+                    longest.as_secs_f64()
+                );
+            }
+        }
     }
     let page = write_page(&page::render(&report, &entry.to_string()));
 

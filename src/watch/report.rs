@@ -71,14 +71,20 @@ impl Report {
         self.rows.len() - 2
     }
 
-    /// Makes a violation of each kind of operation that was unavailable for longer than `limit`.
-    pub fn limit_windows(&mut self, limit: Duration) {
+    /// Makes a violation of each kind of operation that was unavailable for longer than `limit`,
+    /// which `option` has set.
+    pub fn limit_windows(&mut self, limit: Duration, option: &str) {
         for Row { meter, .. } in self.rows.iter().filter(|row| row.meter.slowest > limit) {
             let (name, seconds) = (&meter.name, meter.slowest.as_secs_f64());
-            let violation =
-                format!("{name} were unavailable for {seconds:.1} s (--max-unavailable)");
+            let violation = format!("{name} were unavailable for {seconds:.1} s ({option})");
             self.violations.push(violation);
         }
+    }
+
+    /// The longest time for which any operation was unavailable.
+    pub fn longest_window(&self) -> Option<Duration> {
+        let meters = self.rows.iter().map(|row| &row.meter);
+        meters.filter(|meter| meter.outages.0 > 0).map(|meter| meter.slowest).max()
     }
 
     /// A line for each check of a run without violations.
@@ -121,9 +127,9 @@ mod tests {
         let mut report = Report { rows: vec![Row::new(meter)], ..Report::default() };
         let shown = "offset commits: unavailable for 3.0 s in 1 window, at most 3.0 s";
         assert_eq!(report.availability(), [shown]);
-        report.limit_windows(Duration::from_secs(3));
+        report.limit_windows(Duration::from_secs(3), "--max-unavailable");
         assert!(report.violations.is_empty());
-        report.limit_windows(Duration::from_secs(2));
+        report.limit_windows(Duration::from_secs(2), "--max-unavailable");
         let violation = "offset commits were unavailable for 3.0 s (--max-unavailable)";
         assert_eq!(report.violations, [violation]);
     }

@@ -117,6 +117,39 @@ fn an_outage_of_one_partition_is_measured_and_can_fail_the_check() {
 }
 
 #[test]
+fn an_outage_fails_beyond_a_given_timeout_and_is_otherwise_warned_of() {
+    let watch = |options: &str| {
+        let delayed = json!({
+            "match": { "api": "Produce", "topic": "watch-*", "partition": 1 },
+            "do": { "delay": "3s" },
+        });
+        watch_through(&Tester::start(&[]), options, &[delayed])
+    };
+    let found = violations(&watch("--timeout 2"));
+    let is_named =
+        |line: &str| line.contains("writes to partition 1 ") && line.ends_with("(--timeout)");
+    assert!(found.lines().any(is_named), "{found}");
+    let unjudged = watch("--stall 1");
+    assert!(text(&unjudged.stdout).contains("all stored once and in order"));
+    assert!(text(&unjudged.stderr).contains("s was not judged"), "{}", text(&unjudged.stderr));
+}
+
+#[test]
+fn a_topic_of_an_earlier_run_with_the_same_process_id_is_kept() {
+    let tester = Tester::start(&[]);
+    let broker = tester.main.to_string();
+    let script = r#""$0" topic create watch-$$-0 && exec "$0" watch --seconds 0.1"#;
+    let mut command = Command::new("sh");
+    let out = process::output(
+        command.args(["-c", script, PROGRAM]).env("SORDINI_BROKER", &broker),
+        DEADLINE,
+    );
+    assert!(out.status.success(), "{}", text(&out.stderr));
+    let listed = text(&sordini(["topic", "list", "--broker", &broker], "").stdout);
+    assert_eq!(listed.matches("watch-").count(), 1, "{listed}");
+}
+
+#[test]
 fn three_secured_nodes_raise_no_alarm_while_each_is_killed() {
     let mut cluster = SecuredCluster::found(|_, _| Vec::new());
     let broker = cluster.client(1).bootstrap_address().to_string();
