@@ -198,7 +198,7 @@ fn power_failures_are_rehearsed_on_a_data_directory_that_stays_as_it_is() {
 
     // The one that docs/internals/testing.md names, whose journal is a hundredth of this one's.
     let named = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/storage/power_loss.toml");
-    let small = sordini(["sim", "run", named, "--seed", "1", "--image", path], "");
+    let small = sordini(["sim", "run", named, "--seed", "1", "--jobs", "0", "--image", path], "");
     assert!(small.status.success(), "{}", text(&small.stdout));
 
     scenario("orders");

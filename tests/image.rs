@@ -202,6 +202,41 @@ fn listeners_follow_the_advertised_ones() {
 }
 
 #[test]
+fn a_lone_plaintext_listener_is_also_on_9092_in_a_network_of_its_own() {
+    const ADVERTISED: &str = "KAFKA_ADVERTISED_LISTENERS";
+    const MAP: &str = "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP";
+    let (dir, lone) = (scratch(), (ADVERTISED, "PLAINTEXT://localhost:29092"));
+    let listening = |address: &str| {
+        fs::create_dir_all(dir.path().join("proc/net")).expect("a directory");
+        let table = format!("sl local_address rem_address st\n0: {address} 00000000:0000 0A\n");
+        fs::write(dir.path().join("proc/net/tcp"), table).expect("written");
+    };
+    let listeners = |variables: &[_]| configured(dir.path(), variables).0["listeners"].clone();
+    listening("0B00007F:A1B2");
+    let (keys, _) = configured(dir.path(), &[lone]);
+    assert_eq!(keys["listeners"], "PLAINTEXT://:29092,MAPPED://:9092");
+    assert_eq!(
+        keys["advertised.listeners"],
+        "PLAINTEXT://localhost:29092,MAPPED://localhost:29092"
+    );
+    let file = dir.path().join("printed.properties");
+    let checked = sordini(["config", "check", file.to_str().expect("UTF-8")], "");
+    assert!(checked.status.success(), "{}{}", text(&checked.stdout), text(&checked.stderr));
+
+    assert_eq!(
+        listeners(&[(ADVERTISED, "A://a:1"), (MAP, "A:PLAINTEXT")]),
+        "A://:1,MAPPED://:9092"
+    );
+    assert_eq!(listeners(&[(ADVERTISED, "PLAINTEXT://a:9092")]), "PLAINTEXT://:9092");
+    assert_eq!(listeners(&[(ADVERTISED, "SSL://a:1")]), "SSL://:1");
+    for other in [(MAP, "PLAINTEXT:SSL"), ("KAFKA_CONTROLLER_QUORUM_VOTERS", "1@a:9092,2@b:9092")] {
+        assert_eq!(listeners(&[lone, other]), "PLAINTEXT://:29092", "{other:?}");
+    }
+    listening("00000000:0016");
+    assert_eq!(listeners(&[lone]), "PLAINTEXT://:29092", "the host's network");
+}
+
+#[test]
 fn an_advertised_tls_listener_serves_no_plaintext() {
     let dir = scratch();
     make_certificates(dir.path());

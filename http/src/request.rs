@@ -141,6 +141,11 @@ impl ApiRequest {
         self.body.trim_ascii().is_empty()
     }
 
+    /// Whether the body begins as a JSON object does.
+    pub(crate) fn begins_with_object(&self) -> bool {
+        self.body.trim_ascii().starts_with(b"{")
+    }
+
     /// Refuses a JSON body with more than `max` values, without parsing it.
     pub fn limit_values(&self, max: usize) -> Result<(), ApiError> {
         let (mut values, mut in_string, mut bytes) = (1, false, self.body.iter());

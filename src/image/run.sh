@@ -98,12 +98,36 @@ given() { printf '%s\n\n' "$given" | value_of "$1"; }
 has_data() { [ -e "$1/journal" ]; }
 is_mounted() { grep -qsF " $1 " /proc/self/mountinfo; }
 
+# Whether nothing else uses this network: it has no bridge, as a host of containers would, and no
+# listening socket but Docker's resolver on 127.0.0.11.
+has_own_network() {
+    for bridge in "$root"/sys/class/net/*/bridge; do [ ! -e "$bridge" ] || return 1; done
+    [ -r "$root/proc/net/tcp" ] && cat "$root"/proc/net/tcp* |
+        awk '$4 == "0A" && $2 !~ /^0B00007F:/ { exit 1 }'
+}
+
+# Whether a lone plaintext listener on another port may be published as in `-p 29092:9092`. On a
+# shared network, port 9092 may belong to another broker. $1: the options of `serve`.
+may_be_mapped() {
+    case $advertised in '' | *,*) return 1 ;; esac
+    case $1 in *listen* | *advertise* | *protocol*) return 1 ;; esac
+    if printf '%s\n' "$given" "$1" | grep -Eq ':9092([^0-9]|$)|MAPPED'; then return 1; fi
+    protocols=$(given listener.security.protocol.map | tr -d '\\ ')
+    protocols=${protocols:-PLAINTEXT:PLAINTEXT}
+    case ,$protocols, in *",${advertised%%:*}:PLAINTEXT,"*) has_own_network ;; *) return 1 ;; esac
+}
+
 # Opens what is advertised, so that a listener never has another protocol than its clients expect.
 print_default_listeners() {
     [ -z "$(given listeners)" ] || return 0
-    advertised=$(given advertised.listeners)
-    printf 'listeners=%s\n' "${advertised:-PLAINTEXT://:9092}" |
-        sed -e 's/\\:/:/g' -e 's|://[^,]*:|://:|g'
+    advertised=$(given advertised.listeners | sed 's/\\:/:/g')
+    listeners=$(printf '%s\n' "${advertised:-PLAINTEXT://:9092}" | sed 's|://[^,]*:|://:|g')
+    if may_be_mapped "$1"; then
+        listeners=$listeners,MAPPED://:9092
+        printf '%s\n' "advertised.listeners=$advertised,MAPPED:${advertised#*:}" \
+            "listener.security.protocol.map=$protocols,MAPPED:PLAINTEXT"
+    fi
+    printf 'listeners=%s\n' "$listeners"
 }
 
 print_default_directory() {
@@ -130,7 +154,7 @@ print_config() {
     )
     echo group.initial.rebalance.delay.ms=0
     printf '%s\n\n' "$given"
-    print_default_listeners
+    print_default_listeners "$*"
     print_default_directory
 }
 
@@ -164,7 +188,7 @@ case "${1:-serve}" in
 serve)
     [ $# = 0 ] || shift
     config=$(mktemp)
-    print_config > "$config"
+    print_config "$@" > "$config"
     launch "$config" "$@"
     ;;
 test) exec sordini "$@" ;;

@@ -269,8 +269,9 @@ fn duration(text: &str) -> Result<Duration, String> {
     Ok(Duration::from_millis(number.saturating_mul(ms)))
 }
 
+/// 0 runs one job, as in earlier releases.
 fn jobs(text: &str) -> Result<usize, &'static str> {
-    text.parse().ok().filter(|jobs| *jobs > 0).ok_or("expected a number of at least 1")
+    text.parse().map(|jobs: usize| jobs.max(1)).map_err(|_| "expected a number")
 }
 
 /// What the first Ctrl-C is told.

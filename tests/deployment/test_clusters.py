@@ -119,6 +119,9 @@ class Clusters(unittest.TestCase):
         env = release.env(0)
         rendered = [env["KAFKA_LOG_RETENTION_MS"], env["KAFKA_LOG_RETENTION_BYTES"]]
         self.assertEqual(rendered, [str(number) for number in numbers.values()])
+        for tag in (3, 1.2, 20260131):
+            numeric = Release({"image": {"repository": "sordini", "tag": tag}})
+            self.assertEqual(numeric.container["image"], f"sordini:{tag}")
         stopped = Release({"replicas": 0})
         self.assertEqual((stopped.names, stopped.template), ([], Release({}).template))
 
@@ -212,7 +215,6 @@ class Clusters(unittest.TestCase):
             ({"config": {"log": {"retention": 1}}}, "expected one value"),
             ({"sasl": {"mechanisms": ["PLAIN"]}}, "needs clientSecret"),
             ({"replicas": 2}, "no more than replicas"),
-            ({"image": {"repository": "sordini", "tag": 1.10}}, "image.tag: quote it"),
             ({"image": {"repository": "sordini", "digest": "latest"}}, "expected sha256:"),
             ({"config": {"log.retention.ms": 2**53 + 1}}, "log.retention.ms: quote it"),
             ({"tieredStorage": {"region": "eu-west-1"}}, "tieredStorage.url: expected"),

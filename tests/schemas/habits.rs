@@ -42,16 +42,19 @@ fn content_types_and_doubled_slashes_are_understood() {
     let dir = scratch();
     let broker = Broker::start(dir.path(), &HTTP);
     let addr = broker.http.unwrap();
-    let put = |header: &str, level: &str| {
+    let send = |header: &str, body: &str| {
         let mut curl = Command::new("curl");
         curl.args(["-s", "--noproxy", "*", "-o", "/dev/null", "-X", "PUT", "-H", header]);
         curl.args(["-w", "%{http_code} %{content_type}", &format!("{addr}/config"), "-d"]);
-        let done = curl.arg(json!({ "compatibility": level }).to_string()).output();
+        let done = curl.arg(body).output();
         text(&done.expect("curl runs").stdout).to_string()
     };
+    let put =
+        |header: &str, level: &str| send(header, &json!({ "compatibility": level }).to_string());
     let own = |status| format!("{status} application/vnd.schemaregistry.v1+json");
-    assert_eq!(put("Content-Type: text/plain", "FULL"), own(200));
-    assert_eq!(put("Content-Type: text/html; charset=utf-8", "NONE"), own(415));
+    assert_eq!(put("Content-Type: text/plain", "NONE"), own(200));
+    assert_eq!(put("Content-Type: application/xml", "FULL"), own(200));
+    assert_eq!(send("Content-Type: text/html; charset=utf-8", "<p>NONE</p>"), own(415));
     assert_eq!(put("Accept: */*", "SOME"), own(422));
     assert_eq!(put("Accept: application/json", "SOME"), "422 application/json");
     assert_eq!(get(&broker, "/config").1["compatibilityLevel"], "FULL");

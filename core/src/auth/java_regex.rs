@@ -2,6 +2,7 @@
 //!
 //! Both accept texts such as `\<`, `a++`, `[[:alpha:]]` and `(?U)`, with different meanings. So
 //! nothing is passed through: each construct is either spelled out as Java means it, or refused.
+//! Only `[[:alpha:]]` and the like keep their POSIX meaning, which earlier releases gave them.
 
 use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, HirKind};
 
@@ -231,7 +232,7 @@ impl<'a> Parser<'a> {
         }
         // Java would match the letters of the name, which nobody means.
         if depth > 0 && self.rest.starts_with(':') {
-            return Err(r"[:alpha:] and the like are not Java's syntax; write \p{Alpha}".to_owned());
+            return self.bracket_class().ok_or_else(|| "unknown class in [: :]".to_owned());
         }
         let is_negated = self.eat("^");
         let (mut set, mut limit) = (ClassUnicode::empty(), negated(ClassUnicode::empty()));
@@ -252,6 +253,19 @@ impl<'a> Parser<'a> {
         }
         set.intersect(&limit);
         Ok(if is_negated { negated(set) } else { set })
+    }
+
+    /// The rest of `[:alpha:]` or `[:^alpha:]`.
+    fn bracket_class(&mut self) -> Option<ClassUnicode> {
+        let is_negated = self.eat(":") && self.eat("^");
+        let pairs = match self.until(":]")? {
+            "ascii" => posix_class("ASCII"),
+            "xdigit" => posix_class("XDigit"),
+            "word" => Some("09AZ__az"),
+            name => posix_class(&(name.get(..1)?.to_uppercase() + &name[1..])),
+        };
+        let set = ascii_folded_if(self.flags.contains('i'), ranges(pairs?));
+        Some(if is_negated { negated(set) } else { set })
     }
 
     /// The character, range or escape of a class that begins with `c`.
@@ -375,6 +389,7 @@ mod tests {
             (r"(?i:a)a|b", "Aa", "B"),
             (r"[a-z&&[^b]]", "a", "b"),
             (r"[a~~b]", "~", "c"),
+            (r"[[:alpha:]_]+[[:^digit:]]", "Xy_-", "Xy_1"),
             (r"[]a-]+", "]a-", "b"),
             (r"[^a[b]]", "c", "b"),
             (r"\d\s\x41\u00e9\x{3a9}", "1\x0bAéΩ", "١ AéΩ"),
@@ -389,7 +404,7 @@ mod tests {
 
     #[test]
     fn what_has_no_equivalent_is_refused() {
-        let all = r"a++ a{2}+ a** (?=a) (?<!a) (?>a) (a)\1 (?U)a [[:alpha:]] \p{InGreek} \R (.*)*
+        let all = r"a++ a{2}+ a** (?=a) (?<!a) (?>a) (a)\1 (?U)a [[:alfa:]] \p{InGreek} \R (.*)*
                     a{ a{,2} (a a) [a [b-a] [a&&] \xZZ \ud800 \b{start} *a \";
         for expression in all.split_whitespace().chain([&*"[".repeat(100_000)]) {
             assert!(translate(expression).is_err(), "{expression}");

@@ -198,10 +198,14 @@ fn parse(request: &ApiRequest) -> Option<(Route, &'static str)> {
     }
 }
 
-/// Refuses a body that is declared to be markup. Tools label JSON with many other types.
+/// Refuses a body that is markup, and is labelled so. Tools label JSON with any type.
 fn check_content_type(request: &ApiRequest) -> Result<(), ApiError> {
     let kind = request.media_type();
     if request.is_empty() || !["/html", "/xml", "+xml"].iter().any(|end| kind.ends_with(end)) {
+        return Ok(());
+    }
+    if request.begins_with_object() {
+        request.warn(format!("Content-Type: {kind} is ignored; the body is read as JSON"));
         return Ok(());
     }
     let why = format!("HTTP 415 Unsupported Media Type: send application/json, not {kind}");

@@ -23,13 +23,16 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- define "sordini.image" -}}
 {{- $image := .Values.image -}}
 {{- $digest := $image.digest | default "" | toString -}}
-{{- if kindIs "float64" $image.tag -}}
-{{- fail "image.tag: quote it, since YAML has read it as a number and may have changed it" -}}
-{{- else if and $digest (not (regexMatch "^[a-z0-9]+:[0-9a-f]{32,}$" $digest)) -}}
+{{- $tag := $image.tag | default .Chart.AppVersion -}}
+{{- if kindIs "float64" $tag -}}
+{{- /* As JSON, since Helm would print a date such as 20260131 with an exponent. */ -}}
+{{- $tag = toJson $tag -}}
+{{- end -}}
+{{- if and $digest (not (regexMatch "^[a-z0-9]+:[0-9a-f]{32,}$" $digest)) -}}
 {{- fail "image.digest: expected sha256: and 64 hexadecimal digits" -}}
 {{- end -}}
 {{ required "set image.repository to your image" $image.repository }}:
-{{- $image.tag | default .Chart.AppVersion }}{{ with $digest }}@{{ . }}{{ end }}
+{{- $tag }}{{ with $digest }}@{{ . }}{{ end }}
 {{- end }}
 
 {{- define "sordini.voters" -}}
