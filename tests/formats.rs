@@ -4,13 +4,16 @@
 //! A directory of a newer format is refused instead, and left as it is. docs/internals/formats.md
 //! has the rules, and says how the next directories are made.
 
+mod export;
 mod nodes;
+mod queues;
 mod state;
 
 use crate::http;
 use crate::process::until;
 use bytes::Bytes;
 use nodes::Nodes;
+use queues::Queues;
 use serde::Deserialize;
 use serde_json::Value;
 use sordini_core::metadata::FeatureLevel;
@@ -46,6 +49,7 @@ struct Manifest {
     topics: BTreeMap<String, Topic>,
     deleted: Vec<String>,
     state: Option<State>,
+    queues: Option<Queues>,
     /// The feature level; formats 1 and 2 had none.
     level: Option<u16>,
     /// The nodes that have lost records or hard state, and have not met their peers since.
@@ -176,6 +180,10 @@ fn verify(nodes: &Nodes, manifest: &Manifest) {
     if let Some(state) = &manifest.state {
         state.verify(nodes);
     }
+    if let Some(queues) = &manifest.queues {
+        queues.verify(nodes);
+        queues.verify_local(nodes);
+    }
 }
 
 fn verify_records(nodes: &Nodes, manifest: &Manifest) {
@@ -296,10 +304,13 @@ fn verify_defaults(nodes: &Nodes, manifest: &Manifest, format: u32) {
     assert_eq!(topic["partitions"][0]["replicas"].as_array().map(Vec::len), Some(replicas));
 }
 
-fn goes_on(format: u32, name: &str) {
+fn manifest(format: u32, name: &str) -> Manifest {
     let text = fs::read_to_string(archives(format).join(format!("{name}.json")));
-    let mut manifest: Manifest =
-        serde_json::from_str(&text.expect("a manifest")).expect("as make.py writes it");
+    serde_json::from_str(&text.expect("a manifest")).expect("as make.py writes it")
+}
+
+fn goes_on(format: u32, name: &str) {
+    let mut manifest = manifest(format, name);
     println!("format {format} of {}, {name}", manifest.release);
     let (_scratch, data) = unpacked(format, name);
 
@@ -328,6 +339,10 @@ fn goes_on(format: u32, name: &str) {
     }
     verify(&nodes, &manifest);
     go_on(&nodes, "orders", 0);
+    if let (Some(state), Some(queues)) = (&mut manifest.state, &mut manifest.queues) {
+        queues.resume(&nodes);
+        state.topics.insert(queues::LATE_QUEUE.into(), 1);
+    }
     write_on(&nodes, &mut manifest);
     verify(&nodes, &manifest);
     drop(nodes); // kill -9
@@ -352,7 +367,7 @@ fn goes_on(format: u32, name: &str) {
     }
     nodes.stop();
     if let Some(state) = &manifest.state {
-        state.verify_logins(&dirs);
+        state.verify_logins(&dirs, manifest.queues.as_ref());
     }
     for dir in &dirs {
         let number = fs::read_to_string(dir.join(".sordini")).expect("a format");
@@ -386,12 +401,41 @@ fn every_cluster_that_a_release_wrote_opens_and_goes_on() {
     }
 }
 
+#[test]
+fn every_bucket_that_a_release_wrote_can_be_restored() {
+    let names = ["stopped", "killed", "cluster-stopped", "cluster-killed"];
+    // Format 4 brought tiered storage.
+    for (format, name) in (4..=released()).flat_map(|n| names.map(|name| (n, name))) {
+        let (mut manifest, (scratch, data)) = (manifest(format, name), unpacked(format, name));
+        fs::remove_dir_all(&data).expect("the cluster is lost");
+        let url = format!("file://{}", scratch.path().join("bucket").display());
+        says(&["restore", &url, "--force", "--data"], &data);
+        // A recovery point has the records of tiered and compacted topics.
+        manifest.topics.retain(|_, topic| {
+            ["remote.storage.enable", "cleanup.policy"]
+                .iter()
+                .any(|k| topic.settings.contains_key(*k))
+        });
+        assert_eq!(Vec::from_iter(manifest.topics.keys()), ["history", "jobs", "settings"]);
+        // The topics of a cluster remember how many replicas they had.
+        for topic in manifest.topics.values_mut().filter(|_| name.starts_with("cluster-")) {
+            topic.settings.insert("replication.factor".into(), "3".into());
+        }
+        let nodes = Nodes::start(&[data]);
+        verify_records(&nodes, &manifest);
+        let queues = manifest.queues.as_mut().expect("share groups");
+        queues.verify(&nodes);
+        queues.resume(&nodes);
+    }
+}
+
 /// Power failures while the records of an old directory are recovered.
 #[test]
 fn an_old_directory_survives_power_failures_in_the_simulator() {
     let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/storage/power_loss.toml");
     let scenario = scenario.to_str().expect("a path of text");
-    for (format, name) in (1..=released()).flat_map(|n| [(n, "stopped"), (n, "killed")]) {
+    // Later fixtures have tiered partitions, and an image has no bucket.
+    for (format, name) in (1..=3).flat_map(|n| [(n, "stopped"), (n, "killed")]) {
         let (_scratch, data) = unpacked(format, name);
         let before = contents(&data);
         says(&["sim", "run", scenario, "--seed", "0", "--image"], &data);

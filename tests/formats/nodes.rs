@@ -30,7 +30,7 @@ pub struct Nodes(pub Vec<Broker>);
 impl Nodes {
     /// Starts a broker on each directory, and waits until all replicas are in sync.
     pub fn start(dirs: &[PathBuf]) -> Nodes {
-        let nodes = Nodes::start_with(dirs, &[]);
+        let nodes = Nodes::start_with_bucket(dirs, &[]);
         if dirs.len() > 1 {
             wait_until_whole(&nodes.addresses());
         }
@@ -47,6 +47,15 @@ impl Nodes {
         let layout = Layout::new(dirs.len());
         let start = |id: usize| layout.start_by(Command::new(PROGRAM), id, &dirs[id - 1], &args);
         Nodes(start_all(1..=dirs.len(), start))
+    }
+
+    /// Starts them with more settings, and with the fixture's bucket if it has one.
+    pub fn start_with_bucket(dirs: &[PathBuf], settings: &[&str]) -> Nodes {
+        let data = dirs[0].ancestors().find(|dir| dir.ends_with("data")).expect("a fixture");
+        let bucket = data.with_file_name("bucket");
+        let url = format!("remote.log.storage.url=file://{}", bucket.display());
+        let store = ["remote.log.storage.system.enable=true", &url];
+        Nodes::start_with(dirs, &[settings, if bucket.exists() { &store } else { &[] }].concat())
     }
 
     /// The value of `--broker`.

@@ -2,6 +2,7 @@
 
 use super::batches;
 use super::nodes::{Nodes, TOKEN};
+use super::queues::Queues;
 use crate::http;
 use crate::process::until;
 use crate::shell::{scratch, sordini, text};
@@ -115,20 +116,32 @@ impl State {
         self.users.insert("user1".into(), value);
     }
 
-    /// The users log in with their stored passwords, and their ACLs are enforced.
-    pub fn verify_logins(&self, dirs: &[PathBuf]) {
-        let sasl = ["listeners=SASL_PLAINTEXT://:0", "sasl.enabled.mechanisms=SCRAM-SHA-256"];
-        let (nodes, dir) = (Nodes::start_with(dirs, &sasl), scratch());
+    /// The users log in with their stored passwords and tokens, and their ACLs are enforced.
+    pub fn verify_logins(&self, dirs: &[PathBuf], queues: Option<&Queues>) {
+        let settings = [
+            "listeners=SASL_PLAINTEXT://:0",
+            "sasl.enabled.mechanisms=SCRAM-SHA-256",
+            "delegation.token.secret.key=fixture",
+        ];
+        let (nodes, dir) = (Nodes::start_with_bucket(dirs, &settings), scratch());
         let (brokers, file) = (nodes.addresses(), dir.path().join("client.properties"));
-        for (user, password) in &self.users {
+        let list = |user: &str, password: &str, is_token: bool| {
             let login = format!(
                 "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n\
-                 sasl.jaas.config=Scram required username=\"{user}\" password=\"{password}\";\n"
+                 sasl.jaas.config=Scram required username=\"{user}\" password=\"{password}\" \
+                 tokenauth=\"{is_token}\";\n"
             );
             std::fs::write(&file, login).expect("written");
             let file = file.to_str().expect("UTF-8");
-            let out =
-                sordini(["topic", "list", "--broker", &brokers, "--command-config", file], "");
+            sordini(["topic", "list", "--broker", &brokers, "--command-config", file], "")
+        };
+        if let Some(Queues { revoked: (id, password), .. }) = queues {
+            assert!(!list(id, password, true).status.success(), "a revoked token logs in");
+        }
+        let users = self.users.iter().map(|(user, password)| (user, password, false));
+        let token = queues.map(|queues| (&queues.token.0, &queues.token.1, true));
+        for (user, password, is_token) in users.chain(token) {
+            let out = list(user, password, is_token);
             let topics = text(&out.stdout);
             assert!(topics.contains("payments") && !topics.contains("orders"), "{user}: {out:?}");
         }

@@ -115,6 +115,16 @@ fn numbers(cluster: &SecuredCluster, topic: &str, partition: u64) -> Vec<u64> {
     read.lines().map(|line| line.parse().expect("a number")).collect()
 }
 
+/// A share group gets a new record, and no older one but the last, which a failover may repeat.
+fn pass_job(cluster: &SecuredCluster, id: usize, job: &str) {
+    cluster.ok(id, "produce jobs", &format!("{job}\n"));
+    until("the job", || {
+        let jobs = cluster.ok(id, "consume jobs --share workers", "");
+        assert!(jobs.lines().count() <= 2, "{jobs}");
+        jobs.lines().any(|line| line == job)
+    });
+}
+
 #[test]
 #[ignore = "needs a build of the previous release: run .ci/nightly upgrade"]
 fn nothing_acknowledged_is_lost_in_an_upgrade_and_a_rollback() {
@@ -126,6 +136,8 @@ fn nothing_acknowledged_is_lost_in_an_upgrade_and_a_rollback() {
     for topic in &topics {
         cluster.ok(1, &format!("topic create {topic} --partitions {PARTITIONS} --replicas 3"), "");
     }
+    cluster.ok(1, "topic create jobs --replicas 3", "");
+    cluster.ok(1, "group config workers --set share.auto.offset.reset=earliest", "");
     let producer = Load::start(cluster.client(1), produce);
     let committer = Load::start(cluster.client(2), commit_offsets);
     let teller = Load::start(cluster.client(3), transact);
@@ -149,13 +161,15 @@ fn nothing_acknowledged_is_lost_in_an_upgrade_and_a_rollback() {
             let topic = format!("step-{round}-{id}");
             cluster.ok(id % 3 + 1, &format!("topic create {topic} --replicas 3"), "");
             cluster.ok(id % 3 + 1, &format!("produce {topic}"), "7\n");
+            pass_job(&cluster, id % 3 + 1, &topic);
             topics.push(topic);
             all_advance();
             cluster.restart(id, &settings);
             all_advance();
         }
     }
-    cluster.ok(1, "cluster features --upgrade", "");
+    assert!(cluster.ok(1, "cluster features --upgrade", "").starts_with("Raised"));
+    pass_job(&cluster, 1, "raised");
     all_advance();
     let (produced, (), outcomes) = (producer.finish(), committer.finish(), teller.finish());
 

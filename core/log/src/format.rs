@@ -79,12 +79,14 @@ pub const FORMATS: &[Format] = &[
         (Part::Section(section::METADATA), 2), (Part::Record(40), 0),
     ] },
     // Written only from feature level 3 on.
-    Format { released: None, parts: &[
+    Format { released: Some("98035f40"), parts: &[
         (Part::Section(section::METADATA), 3), (Part::Record(32), 0), (Part::Record(33), 0),
         // Written only once tiered storage is enabled.
         (Part::Section(section::METADATA), 4), (Part::Record(50), 0), (Part::Record(51), 0),
         (Part::Record(52), 0),
     ] },
+    // Written only from feature level 4 on. So far it only has further keys of group configs.
+    Format { released: None, parts: &[] },
 ];
 
 /// Number of the newest format.
@@ -147,7 +149,7 @@ mod tests {
 
     /// CRC-32 of each released format, as Rust prints its parts. A new one gets a line at its
     /// release; no line ever changes.
-    const RELEASED: [u32; 3] = [2_462_573_242, 548_479_919, 1_268_253_691];
+    const RELEASED: [u32; 4] = [2_462_573_242, 548_479_919, 1_268_253_691, 865_318_424];
 
     #[test]
     fn a_released_format_stays_as_it_is() {

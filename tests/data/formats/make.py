@@ -11,8 +11,8 @@ needs the Python clients of `tests/clients/setup.sh`; docs/internals/formats.md 
 With NAMEs, such as `cluster-killed`, it writes only those.
 
 The stopped directories begin at the highest feature level, the single one as an import from Kafka.
-The killed ones begin at level 1: the single broker stays there, and the cluster is raised in its
-last run. Node 3 of the killed cluster has also recovered from a damaged journal.
+The killed ones begin at level 1, and are raised in their last run. Node 3 of the killed cluster has
+also recovered from a damaged journal. Each archive has the object store, `bucket`, beside `data`.
 
 The CRC-32 of a partition covers its records in order: offset, timestamp, key, value, the number of
 headers, and key and value of each. Numbers are big-endian (8, 8 and 4 bytes); bytes follow their
@@ -38,10 +38,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+import queues
 from kafka import KafkaAdminClient, KafkaProducer, TopicPartition
 from kafka.admin import NewPartitions, NewTopic
 from kafka.errors import KafkaTimeoutError
 from origins import damage_hard_state, damage_journal, kafka_directory
+from raw import Cluster, until
 from state import SETTINGS, TIMEOUT, TOKEN, State
 
 # Small, so that a few megabytes make the journal go round.
@@ -117,10 +119,15 @@ class Broker:
         self.peer = {node: reserve() for node in listen}
         peers = ",".join(f"{node}@{address}" for node, address in self.peer.items())
         self.address, self.http = listen[1], reserve()
+        self.cluster, self.sasl = Cluster(list(listen.values())), reserve()
         self.processes = []
+        settings = [*settings, *queues.SETTINGS]
+        settings.append(f"remote.log.storage.url=file://{data.with_name('bucket')}")
         self.serve = [program, "serve", *JOURNAL, *(f"--set={s}" for s in SETTINGS + settings)]
         for node, address in listen.items():
-            command = [*self.serve, "--listen", address, "--log", "error"]
+            sasl = self.sasl if node == 1 else reserve()
+            listeners = f"--set=listeners=PLAINTEXT://{address},SASL_PLAINTEXT://{sasl}"
+            command = [*self.serve, listeners, f"--set={queues.LOGIN}", "--log", "error"]
             command += ["--data", str(data / str(node) if nodes > 1 else data)]
             command += ["--node", str(node), "--peers", peers] if nodes > 1 else []
             command += ["--http", self.http, "--http-token", TOKEN] if node == 1 else []
@@ -151,6 +158,7 @@ class Writer:
         # The nodes that still lack something which the others have.
         self.damaged: list[int] = []
         self.level = 0
+        self.queues: dict[str, Any] = {}
 
     def import_from_kafka(self) -> None:
         now, values = int(time.time() * 1000), [b"from", b"Kafka"]
@@ -228,6 +236,17 @@ class Writer:
         self.delete("bulk")
         while any(self.data.glob("*/bulk-*" if self.nodes > 1 else "bulk-*")):
             time.sleep(0.05)
+
+    def tier(self) -> None:
+        """The first records of two topics are only in the bucket, and `history` starts later."""
+        for name, partitions, rounds in [("jobs", 1, 2), ("history", 2, 3)]:
+            self.create(name, partitions, queues.TIERED)
+            for _ in range(rounds):
+                self.produce(name, 5)
+                time.sleep(0.15)
+        self.trim("history", 0, 2)
+        first = f"{'*/' if self.nodes > 1 else ''}history-*/{0:020}*.log"
+        until("the local retention", lambda: not any(self.data.glob(first)))
 
     def join_and_leave(self) -> None:
         """Node 4 joins the cluster and is decommissioned."""
@@ -340,15 +359,18 @@ def fill(program: str, data: Path, nodes: int, killed: bool) -> Writer:
     writer.produce("late", 15, compression_type="lz4")
     writer.trim("trimmed", 0, 133)
     writer.state.write(writer.broker.address, writer.broker.http)
+    if killed:
+        writer.state.run("cluster", "features", "--upgrade")
+    writer.tier()
+    writer.queues = queues.write(writer.state, writer.broker.cluster, writer.broker.sasl)
     if nodes > 1:
-        if killed:
-            writer.state.run("cluster", "features", "--upgrade")
         writer.join_and_leave()
         writer.remove_and_add_replicas()
         writer.create("damaged", 2)
         writer.produce("damaged", 10)
         writer.state.run("cluster", "check", "--wait", "60")
     writer.level = json.loads(writer.state.run("cluster", "features", "--json"))["level"]
+    queues.await_recovery_point(writer.state, data.with_name("bucket"))
     writer.state.leave_transaction_open()
     if killed:
         writer.load()
@@ -369,6 +391,7 @@ def pack(data: Path, archive: Path) -> None:
 
     with tarfile.open(archive, "w:gz", compresslevel=9) as tar:
         tar.add(data, "data", filter=plain)
+        tar.add(data.with_name("bucket"), "bucket", filter=plain)
 
 
 def main() -> None:
@@ -394,7 +417,7 @@ def main() -> None:
         }
         manifest = {"release": release, "topics": topics, "deleted": writer.deleted}
         manifest["state"] = writer.state.expected
-        manifest |= {"level": writer.level, "damaged": writer.damaged}
+        manifest |= {"level": writer.level, "damaged": writer.damaged, "queues": writer.queues}
         (into / f"{name}.json").write_text(json.dumps(manifest, indent=1) + "\n")
 
 

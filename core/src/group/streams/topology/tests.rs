@@ -31,7 +31,7 @@ fn subtopology(id: usize, [sources, reads, writes]: [&str; 3]) -> Subtopology {
     }
 }
 
-/// A chain from `clicks` that is merged with `users`, and then counted. It is sorted as it is stored.
+/// A chain from `clicks` that is merged with `users`, and then counted. It is sorted as if stored.
 fn chain(len: usize) -> Vec<Subtopology> {
     let mut all = vec![subtopology(0, ["clicks", "", "r0"])];
     all.extend((1..len).map(|n| subtopology(n, ["", &format!("r{}", n - 1), &format!("r{n}")])));
