@@ -352,6 +352,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "KIP-394",
     },
     Mutant {
+        id: "G20",
+        change: "a share group is deleted without the tombstone of its target epoch",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
         id: "I01",
         change: "an import compares replicas by their last segment, and takes the shorter one",
         known_from: "Sordini 119bbe5",

@@ -14,6 +14,7 @@ use super::consumer::saved::Change as Consumer;
 use super::saved::{Change, Record, Saved};
 use super::share::saved::Change as Share;
 use bytes::{BufMut, BytesMut};
+use sordini_mutant::mutant;
 use sordini_wire::primitive::Str;
 
 const CONSUMER_PARTITION_METADATA: i16 = 4;
@@ -35,7 +36,7 @@ pub(super) fn preceding(group: &Str, saved: &Saved, change: &Change) -> Vec<Reco
             vec![Change::Classic(None).record(group)]
         }
         Change::Share(Share::Member(id, None)) => vec![tombstone(SHARE_TARGET, &[group, id])],
-        Change::Share(Share::Group(None)) => {
+        Change::Share(Share::Group(None)) if mutant!(G20, true, false) => {
             [SHARE_TARGET_EPOCH, SHARE_STATE_PARTITIONS].map(|k| tombstone(k, &[group])).into()
         }
         _ => Vec::new(),
