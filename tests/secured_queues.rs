@@ -10,6 +10,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use sordini_client::Acknowledgement;
 use sordini_wire::message::create_delegation_token::CreateDelegationTokenRequest;
+use sordini_wire::message::metadata::MetadataRequest;
 use std::fs;
 
 #[test]
@@ -88,4 +89,40 @@ fn dead_letters_are_written_after_a_restart_without_any_member() {
     until("the dead letters", || cluster.ok(2, "consume dlq.jobs", "").starts_with(&lines(0..2)));
     let shown = cluster.ok(2, "group describe workers --json", "");
     assert!(shown.contains("\"redelivering\": 1"), "{shown}");
+}
+
+#[test]
+fn dead_letters_wait_for_the_isr_of_their_queue_while_a_node_is_down() {
+    let mut cluster = SecuredCluster::found(|_, _| Vec::new());
+    let configs =
+        "--config errors.deadletterqueue.group.enable=true --config min.insync.replicas=3";
+    cluster.ok(1, &format!("topic create dlq.jobs --replicas 3 {configs}"), "");
+    cluster.ok(1, "topic create jobs --replicas 3", "");
+    cluster.ok(1, "produce jobs", &lines(0..3));
+    let keys = ["topic.name=dlq.jobs", "copy.record.enable=true"];
+    let set = keys.map(|key| format!("--set errors.deadletterqueue.{key}")).join(" ");
+    cluster.ok(1, &format!("group config workers {set} --set share.redelivery.backoff.ms=50"), "");
+    cluster.ok(1, "group config workers --set share.record.lock.duration.ms=60000", "");
+    let mut first = join(cluster.client(1), "workers");
+    let records = take(&mut first, 3);
+    settle(&mut first, &records, Acknowledgement::Release);
+    first.close().expect("it leaves");
+
+    cluster.kill(3);
+    let request = MetadataRequest { topics: None, ..Default::default() };
+    until("leaders without node 3 in their ISR", || {
+        let topics = cluster.client(1).call(&request).expect("a response").topics;
+        let mut all = topics.iter().flat_map(|topic| &topic.partitions);
+        all.all(|p| [1, 2].contains(&p.leader_id) && !p.isr_nodes.contains(&3))
+    });
+    let mut consumer = join(cluster.client(1), "workers");
+    let records = take(&mut consumer, 3);
+    settle(&mut consumer, &records, Acknowledgement::Reject);
+    consumer.close().expect("it leaves");
+    assert_eq!(cluster.ok(1, "consume dlq.jobs", ""), "");
+    cluster.restart(3, &[]);
+    until("the archival", || {
+        cluster.ok(1, "group describe workers --json", "").contains("\"lag\": 0")
+    });
+    assert_eq!(cluster.ok(1, "consume dlq.jobs", ""), lines(0..3));
 }

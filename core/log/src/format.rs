@@ -38,6 +38,9 @@ pub enum Part {
     Record(u16),
     /// Replication's hard state.
     HardState,
+    /// The record of a share group's window. Version 1 adds the end of a pause as a tagged field,
+    /// so the record itself still says 0, and recovery need not look for it.
+    ShareWindow,
 }
 
 /// Names of the checkpoint's sections.
@@ -138,6 +141,7 @@ impl fmt::Display for Part {
             Part::Section(name) => write!(f, "section {name} of the checkpoint"),
             Part::Record(kind) => write!(f, "a metadata record of kind {kind}"),
             Part::HardState => f.write_str("a log's hard state"),
+            Part::ShareWindow => f.write_str("a share group's window"),
         }
     }
 }

@@ -522,6 +522,32 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "any assignor that sees only members",
     },
     Mutant {
+        id: "Q09",
+        change: "a share group starts at the end of an added partition",
+        known_from: "apache/kafka#22714",
+    },
+    Mutant {
+        id: "Q10",
+        change: "each retry appends dead letters again, also below the minimum ISR",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
+        id: "Q11",
+        change: "a share group's backlog is read ahead, evicted and read again",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
+        id: "Q12",
+        change: "a share group's member never gives up a partition",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant { id: "Q13", change: "a failing batch is not halved", known_from: "Sordini 98035f40" },
+    Mutant {
+        id: "Q14",
+        change: "a pause before a redelivery ends when its window is loaded",
+        known_from: "any timer that is kept in memory",
+    },
+    Mutant {
         id: "R01",
         change: "a Produce outlives its leader epoch and acknowledges a truncated record",
         known_from: "Sordini b834833",

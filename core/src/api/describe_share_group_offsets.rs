@@ -15,7 +15,7 @@ use crate::metadata::Metadata;
 use crate::node::{Lent, Node, TurnContext};
 use crate::share::messages::Status;
 use crate::share::stored;
-use crate::share::window::{State, Window};
+use crate::share::window::Window;
 use crate::waits::Served;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::LogId;
@@ -95,7 +95,7 @@ fn select(saved: &Saved, metadata: &Metadata, asked: &RequestGroup) -> Windows {
         for topic in saved.subscribed().into_iter().filter_map(|name| metadata.topic(name)) {
             wanted.insert((&*topic.name).into(), (0..topic.partitions.len() as i32).collect());
         }
-        for (topic, index) in saved.windows.keys() {
+        for ((topic, index), _) in saved.windows.iter().filter(|(_, w)| w.start_offset >= 0) {
             let Some(topic) = metadata.topic_by_id((*topic).into()) else { continue };
             wanted.entry((&*topic.name).into()).or_default().insert(*index);
         }
@@ -147,7 +147,7 @@ fn partition(window: &Window, status: Option<&Status>, wants_more: bool) -> Resp
         partition.lag = window.lag(status.log_start..status.high_watermark) as i64;
         if wants_more {
             // The leader knows none while the group has no session there.
-            let stored = window.count(|entry| entry.state == State::Available && entry.count > 0);
+            let stored = window.count(|entry| entry.is_waiting() && entry.count > 0);
             let counts =
                 [status.acquired, status.retrying.max(stored)].map(u64::to_be_bytes).concat();
             partition.unknown_tags.insert(DELIVERY_TAG, counts.into());

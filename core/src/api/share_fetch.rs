@@ -82,7 +82,11 @@ fn limits_of(node: &mut Node, ctx: &TurnContext<'_>, request: &ShareFetchRequest
             .map(|limit| if is_throttled { 0 } else { limit.max(0) as u64 });
     // The records are in memory, and stay there until the client has read them.
     let own_max = node.limits().unsent_bytes_max.min(node.limits().fetch_bytes_max.into());
-    let bytes_max = bytes_max.min(own_max).min(allowance);
+    // Each of the workers that share a quota is throttled for the debt of all, and cannot
+    // acknowledge meanwhile. So none gets more than one second's worth, or one batch in debt.
+    let window_s = node.config().quota_windows.requests.as_secs().max(1);
+    let granted = if is_in_debt { 0 } else { allowance / window_s };
+    let bytes_max = bytes_max.min(own_max).min(granted);
     FetchLimits {
         deadline: ctx.now.mono.after_ms(wait_ms.min(node.limits().fetch_wait_ms_max)),
         bytes_min: bytes_min.min(bytes_max),

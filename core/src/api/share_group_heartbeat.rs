@@ -53,9 +53,17 @@ fn serve(
     };
     wrong.map_or(Ok(()), |why| Err(Refusal::invalid(why)))?;
     let client = ctx.request.client.clone();
-    let (done, need) =
-        node.coordinate(ctx, group, |groups, turn| groups.share_heartbeat(turn, &client, request))?;
-    Ok(beat(done?, need))
+    let ((done, surplus), need) = node.coordinate(ctx, group, |groups, turn| {
+        let done = groups.share_heartbeat(turn, &client, request);
+        (done, groups.share_surplus(group, &request.member_id))
+    })?;
+    let done = done?;
+    if let Some(surplus) = surplus {
+        // Until the member has acted on the response to its next heartbeat.
+        let ms = 2 * done.response.heartbeat_interval_ms.max(0) as u64;
+        node.deliveries.request_drain(&node.replicas, &node.local, &surplus, ms);
+    }
+    Ok(beat(done, need))
 }
 
 #[cfg(test)]

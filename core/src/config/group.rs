@@ -4,7 +4,7 @@
 //! bounds that two more broker keys set.
 
 use super::lookup::Lookup;
-use super::share::OffsetReset;
+use super::share::{BACKOFF, Backoff, OffsetReset};
 use super::table::{self, Check, Row, Type, Value, ValueError};
 use crate::metadata::settings::Settings;
 use crate::metadata::topics::check_name;
@@ -77,6 +77,8 @@ pub const GROUP: &[GroupRow] = &[
         ),
         doc: "Time in ms for which a member holds a record, unless it renews the lock.",
     },
+    GroupRow::own(&BACKOFF[1]),
+    GroupRow::own(&BACKOFF[0]),
     GroupRow::own(&OWN[4]),
     GroupRow {
         name: SHARE_SESSION,
@@ -166,7 +168,8 @@ impl GroupRow {
 
     /// Its type, default and check. Bounds replace the range of its source.
     pub fn spec(&self) -> Row {
-        if let Some(row) = ASSIGNMENT_INTERVALS.into_iter().find(|row| row.name == self.name) {
+        let mut ranged = ASSIGNMENT_INTERVALS.into_iter().chain(BACKOFF);
+        if let Some(row) = ranged.find(|row| row.name == self.name) {
             return row;
         }
         let own = OWN.into_iter().find(|row| row.name == self.name);
@@ -284,6 +287,7 @@ pub fn check(lookup: Lookup<'_>, set: &BTreeMap<String, String>) -> Result<(), G
             _ => {}
         }
     }
+    Backoff::of(set).check()?;
     Ok(check_against_defaults(lookup, &values)?)
 }
 

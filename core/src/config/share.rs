@@ -1,11 +1,23 @@
 //! Settings of share groups: the broker's, and what they come to for one group.
 
 use super::group::{self, Bounded};
-use super::table::Value;
+use super::table::{Check, Row, Type, Value, ValueError};
 use crate::metadata::Metadata;
+use crate::metadata::settings::Settings;
 
 /// The topic key that admits dead letters.
 pub const QUEUE_ENABLE: &str = "errors.deadletterqueue.group.enable";
+
+const DAY_MS: i64 = 86_400_000;
+
+/// A group's keys for the first and the longest pause, which Kafka does not have.
+#[rustfmt::skip]
+pub(super) const BACKOFF: [Row; 2] = [
+    Row::own("share.redelivery.backoff.ms", Type::Int, "0", Check::Range(0, DAY_MS),
+        "Pause in ms before a record's second delivery, doubled for each further one; 0 for none."),
+    Row::own("share.redelivery.backoff.max.ms", Type::Int, "300000", Check::Range(1, DAY_MS),
+        "Longest pause in ms before a record is delivered again."),
+];
 
 /// The broker's keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +50,42 @@ pub struct ShareConfig {
     pub reset: OffsetReset,
     pub dead_letter_topic: Option<String>,
     pub copies_records: bool,
+    pub backoff: Backoff,
+}
+
+/// The pauses before a record is delivered again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Backoff {
+    /// After the first failure; 0 if there are none.
+    pub first_ms: u64,
+    pub max_ms: u64,
+}
+
+impl Backoff {
+    /// What the settings of a group come to.
+    pub(super) fn of(set: &Settings) -> Backoff {
+        let ms = |row: &Row| {
+            let text = set.get(row.name).map(|value| value.trim()).or(row.default);
+            text.and_then(|text| text.parse().ok()).unwrap_or(0)
+        };
+        Backoff { first_ms: ms(&BACKOFF[0]), max_ms: ms(&BACKOFF[1]) }
+    }
+
+    /// Refuses a first pause that the maximum would cut short.
+    pub(super) fn check(self) -> Result<(), ValueError> {
+        if self.first_ms <= self.max_ms {
+            return Ok(());
+        }
+        let why = format!("it must not exceed {}, which is {}", BACKOFF[1].name, self.max_ms);
+        Err(ValueError { name: BACKOFF[0].name.into(), value: self.first_ms.to_string(), why })
+    }
+
+    /// The pause after so many failed deliveries. Each doubles it.
+    pub fn pause_ms(self, failures: i16) -> u64 {
+        let doublings = failures.clamp(1, 33) - 1;
+        self.first_ms.saturating_mul(1 << doublings).min(self.max_ms)
+    }
 }
 
 /// Where a group begins in a partition.
@@ -90,6 +138,7 @@ impl ShareSettings {
             reset: OffsetReset::parse(text(group::RESET)).unwrap_or(OffsetReset::Latest),
             dead_letter_topic: Some(text(group::QUEUE)).filter(|n| !n.is_empty()).map(Into::into),
             copies_records: text(group::QUEUE_COPY).eq_ignore_ascii_case("true"),
+            backoff: Backoff::of(set),
         }
     }
 }

@@ -65,6 +65,13 @@ impl Coordinators {
                     self.respond_share(needs, from, response);
                 }
             }
+            Message::Drained(drained) => {
+                // The next heartbeat asks again if this node cannot take it.
+                _ = self.coordinate(replicas, cx, &drained.group, |groups, _| {
+                    groups.on_share_drained(&drained);
+                });
+                cx.turn.request.reads.clear();
+            }
             other => self.share_inbox.push((from, other)),
         }
     }

@@ -82,7 +82,8 @@ impl Deliveries {
         if renews && !config.may_renew {
             return Err(Failure::RenewalDisabled);
         }
-        let (rules, until) = (partition.rules(replicas, config), cx.now().after_ms(config.lock_ms));
+        let rules = partition.rules(replicas, config, cx.turn.now);
+        let until = cx.now().after_ms(config.lock_ms);
         let (lock, digest) = ((session.holder, until), crate::digest::of(acks));
         match partition.window.acknowledge(lock, acks, rules, &mut self.common.counts) {
             Ok(()) => entry.timed_out = (digest, false),
@@ -92,6 +93,9 @@ impl Deliveries {
         }
         if renews {
             partition.note_lock(until);
+        }
+        if acks.iter().any(|(_, ack)| *ack == Ack::Release) {
+            partition.note_release(rules);
         }
         self.woken.insert(partition.number);
         let is_durable = acks.iter().any(|(_, ack)| *ack != Ack::Renew);

@@ -1,7 +1,7 @@
 //! Acquires the records of one partition for a fetch.
 
 use super::partition::SharePartition;
-use super::reader::Batches;
+use super::reader::{Batches, Demand};
 use super::{Common, Failure};
 use crate::config::share::ShareConfig;
 use crate::context::{Cap, Context};
@@ -9,7 +9,7 @@ use crate::partition::aborted::{Aborted, Missing};
 use crate::replicas::Replicas;
 use crate::share::window::{Claim, Rules, Span};
 use sordini_log::segment::OPENED_BYTES_MAX;
-use sordini_log::{Offset, Read};
+use sordini_log::{Now, Offset, Read};
 use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
 use sordini_wire::primitive::Records;
@@ -19,7 +19,7 @@ type Isolated = (Vec<Batch>, Vec<Aborted>);
 
 impl SharePartition {
     /// Acquires for `claim`, and returns the batches with its records. They are charged to
-    /// `bytes_left`, which only the first batch of a response may exceed.
+    /// the demand's bytes, which only the first batch of a response may exceed.
     pub fn acquire(
         &mut self,
         replicas: &mut Replicas,
@@ -27,7 +27,7 @@ impl SharePartition {
         common: &mut Common,
         config: &ShareConfig,
         claim: &mut Claim,
-        bytes_left: &mut u64,
+        demand: &mut Demand,
     ) -> Result<Records, Failure> {
         let mut records = Records::empty();
         let start = replicas.partition(self.key.log).log_start().0;
@@ -38,15 +38,17 @@ impl SharePartition {
         let rules = self.rules_within_cap(replicas, cx, common, config);
         let mut from = self.window.start();
         'reads: while let Some(next) = self.window.next_from(from, rules) {
+            demand.records = demand.records.min(claim.records_left);
+            demand.is_served = !records.is_empty();
             let (batches, aborted) =
-                match self.read_isolated(replicas, cx, common, config, Offset(next)) {
+                match self.read_isolated(replicas, cx, common, config, Offset(next), demand) {
                     Ok(Some(found)) => found,
                     Err(failure) if records.is_empty() => return Err(failure),
                     Ok(None) | Err(_) => break,
                 };
             from = next;
             for batch in batches {
-                if claim.has_records && batch.size() as u64 > *bytes_left {
+                if claim.has_records && batch.size() as u64 > demand.bytes {
                     claim.records_left = 0;
                     break 'reads;
                 }
@@ -57,7 +59,7 @@ impl SharePartition {
                 let before = common.counts.acquired;
                 let goes_on = self.window.acquire(span, &runs, claim, rules, &mut common.counts);
                 if common.counts.acquired > before {
-                    *bytes_left = bytes_left.saturating_sub(batch.size() as u64);
+                    demand.bytes = demand.bytes.saturating_sub(batch.size() as u64);
                     records.push_bytes(batch.into_bytes());
                 }
                 if !goes_on {
@@ -74,9 +76,15 @@ impl SharePartition {
     }
 
     /// About how many bytes a fetch would get, up to `wanted`.
-    pub fn available(&self, replicas: &mut Replicas, config: &ShareConfig, wanted: u64) -> u64 {
+    pub fn available(
+        &self,
+        replicas: &mut Replicas,
+        config: &ShareConfig,
+        now: Now,
+        wanted: u64,
+    ) -> u64 {
         let (log, until) = (self.key.log, self.readable_end(replicas, config));
-        let next = self.window.next_from(self.window.start(), self.rules(replicas, config));
+        let next = self.window.next_from(self.window.start(), self.rules(replicas, config, now));
         let from = next.map(|next| Offset(next).max(replicas.partition(log).log_start()));
         let Some(from) = from.filter(|from| *from < until) else { return 0 };
         if from < replicas.partition(log).start() {
@@ -100,7 +108,7 @@ impl SharePartition {
         common: &mut Common,
         config: &ShareConfig,
     ) -> Rules {
-        let rules = self.rules(replicas, config);
+        let rules = self.rules(replicas, config, cx.turn.now);
         let is_capped = common.memory > cx.local.config.caps.share_bytes / 4 * 3;
         common.cap_warning.report(cx.turn, Cap::Shares, is_capped);
         Rules { records_max: if is_capped { 0 } else { rules.records_max }, ..rules }
@@ -122,6 +130,7 @@ impl SharePartition {
         common: &mut Common,
         config: &ShareConfig,
         from: Offset,
+        demand: &mut Demand,
     ) -> Result<Option<Isolated>, Failure> {
         let (log, mut until) = (self.key.log, self.readable_end(replicas, config));
         if from >= until {
@@ -138,7 +147,7 @@ impl SharePartition {
                 Some(Missing::Lost { .. }) => return Err(Failure::Storage),
             }
         }
-        let batches = match self.read(replicas, cx, common, from, until) {
+        let batches = match self.read(replicas, cx, common, from..until, demand) {
             Batches::Ready(batches) => batches,
             Batches::Later => return Ok(None),
             Batches::Remote(batches, aborted) => {

@@ -4,35 +4,34 @@
 //! then archived. So it reaches the queue at least once, through any failover. While the queue is
 //! unusable, the record keeps its place in the window.
 
+use super::letters::{Letter, Letters};
 use super::partition::{Retry, SharePartition};
-use super::reader::Batches;
+use super::reader::{Batches, Demand};
 use super::{Common, Output};
-use crate::base::Needs;
 use crate::config::share::{QUEUE_ENABLE, ShareConfig};
-use crate::config::topic::TopicConfig;
+use crate::config::topic::{Compression, TopicConfig};
 use crate::context::Context;
 use crate::replicas::Replicas;
 use crate::seam::Fact;
 use crate::share::messages::{Message, Tag};
-use crate::share::window::{Cause, Span};
-use bytes::Bytes;
+use crate::share::window::Span;
 use sordini_btree::BTreeMap;
 use sordini_log::segment::OPENED_BYTES_MAX;
 use sordini_log::{LogId, Mono, Offset, Room};
 use sordini_marks::Mark;
 use sordini_mutant::mutant;
-use sordini_wire::batch::{Batch, BatchBuilder, HEADER_SIZE, NewHeader, Record, RecordHeader};
+use sordini_wire::batch::Record;
 use sordini_wire::codec::Codec;
 
-/// The first and the longest pause before an append is repeated, ms. A repetition may duplicate.
+/// The first and the longest pause before an append is repeated, ms.
 const RETRY_MS: (u64, u64) = (1000, 4000);
 /// The pause before an unusable queue is tried again, and between two warnings, ms.
 const BLOCKED_MS: u64 = 500;
 const WARNING_MS: u64 = 60_000;
 /// Records in one append.
 const LETTERS_MAX: usize = 500;
-/// An upper bound of a letter's size, without the group ID and what is copied.
-const LETTER_BYTES: usize = 600;
+/// After so long without a response, the queue counts as unavailable, ms.
+const UNAVAILABLE_MS: u64 = 5000;
 
 /// The dead letters of a share partition.
 #[derive(Clone, Debug, Default)]
@@ -41,10 +40,18 @@ pub(super) enum Progress {
     Idle,
     /// Their records are being read.
     Reading,
-    /// These offsets are being appended to this log.
-    Sending(Box<Retry>, LogId, Vec<Span>),
+    Sending(Box<Request>),
     /// Nothing can be sent before this time.
     Blocked(Mono),
+}
+
+/// The letters for some offsets are being appended to a log.
+#[derive(Clone, Debug)]
+pub(super) struct Request {
+    retry: Retry,
+    log: LogId,
+    spans: Vec<Span>,
+    since: Mono,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -61,16 +68,46 @@ impl DeadLetters {
     pub fn due(&self) -> Option<Mono> {
         match &self.progress {
             Progress::Idle | Progress::Reading => None,
-            Progress::Sending(retry, ..) => Some(retry.at),
+            Progress::Sending(request) => Some(request.retry.at),
             Progress::Blocked(until) => Some(*until),
         }
     }
 }
 
-/// The partition of a queue that takes the letters, and its largest batch.
+/// The partition of a queue that takes the letters.
 struct Queue {
     log: LogId,
+    index: usize,
+    /// Its largest batch.
     bytes_max: usize,
+    compression: Compression,
+    /// The in-sync replicas that a write needs.
+    isr_min: usize,
+}
+
+impl Queue {
+    /// Why it does not respond, as far as this node can tell.
+    fn obstacle(&self, replicas: &Replicas, cx: &Context<'_, '_>) -> String {
+        let Some(leader) = replicas.leader_node(cx.local, self.log) else {
+            return "has no leader".into();
+        };
+        let (is_here, node) = (leader == cx.local.me(), leader.0);
+        match replicas.leaders.isr(self.log).map(<[_]>::len) {
+            _ if !is_here && !cx.peers.is_reachable(leader) => {
+                format!("is led by node {node}, which is unreachable")
+            }
+            Some(isr) if isr < self.isr_min => {
+                format!(
+                    "has {isr} in-sync replicas, but min.insync.replicas needs {}",
+                    self.isr_min
+                )
+            }
+            _ if is_here && replicas.storage().room() == Room::ReadOnly => {
+                "is on this node, whose disk is full".into()
+            }
+            _ => format!("commits nothing; check the disk of node {node}, and its followers"),
+        }
+    }
 }
 
 impl SharePartition {
@@ -94,27 +131,38 @@ impl SharePartition {
             let all: Vec<Span> = self.window.dead().map(|(span, ..)| span).collect();
             return self.window.archive(&all);
         };
+        // There may be no fetch to notice that the group was reset or deleted.
+        self.refresh(cx.now());
         let queue = match self.find_queue(replicas, cx, common, topic) {
             Ok(queue) => queue,
             Err(why) => {
-                return self.block(replicas, cx, &format!("its dead letter queue {topic:?} {why}"));
+                self.dead_letters.progress = Progress::Blocked(cx.now().after_ms(BLOCKED_MS));
+                return self.warn(replicas, cx, &format!("its dead letter queue {topic:?} {why}"));
             }
         };
         self.dead_letters.progress = match before {
-            Progress::Sending(_, log, _) if log == queue.log => before,
+            Progress::Sending(request) if request.log == queue.log => {
+                if cx.now().ms_since(request.since) >= UNAVAILABLE_MS {
+                    let (index, why) = (queue.index, queue.obstacle(replicas, cx));
+                    let why = format!("partition {index} of its dead letter queue {topic:?} {why}");
+                    self.warn(replicas, cx, &why);
+                }
+                Progress::Sending(request)
+            }
             _ => self.next_letters(replicas, cx, common, config.copies_records, &queue),
         };
-        if let Progress::Sending(retry, log, _) = &mut self.dead_letters.progress {
+        if let Progress::Sending(request) = &mut self.dead_letters.progress {
             replicas.store.marks().mark(Mark::DeadLettersSent);
-            retry.send(replicas, cx, common, Some(*log));
+            request.retry.send(replicas, cx, common, Some(request.log));
         }
     }
 
     /// The queue has committed the letters of a request.
     pub fn on_dead_letters_stored(&mut self, common: &mut Common, sequence: i64) {
-        if let Progress::Sending(retry, _, spans) = &self.dead_letters.progress
-            && retry.sequence == sequence
+        if let Progress::Sending(request) = &self.dead_letters.progress
+            && request.retry.sequence == sequence
         {
+            let spans = &request.spans;
             common.counts.dead_lettered += spans.iter().map(|s| s.end - s.start).sum::<u64>();
             self.window.archive(spans);
             self.dead_letters.progress = Progress::Idle;
@@ -145,14 +193,13 @@ impl SharePartition {
         }
         let index = self.key.partition.1 as usize % topic.partitions.len();
         let bytes_max = replicas.record_bytes_max().min(config.message_bytes_max as usize);
-        Ok(Queue { log: topic.partitions[index].log, bytes_max })
+        let partition = &topic.partitions[index];
+        let isr_min = partition.replicas.len().min(config.insync_replicas_min as usize);
+        Ok(Queue { log: partition.log, index, bytes_max, compression: config.compression, isr_min })
     }
 
-    fn block(&mut self, replicas: &Replicas, cx: &mut Context<'_, '_>, why: &str) {
+    fn warn(&mut self, replicas: &Replicas, cx: &mut Context<'_, '_>, why: &str) {
         let (now, log) = (cx.now(), replicas.partition(self.key.log));
-        self.dead_letters.progress = Progress::Blocked(now.after_ms(BLOCKED_MS));
-        // There may be no fetch to notice that the group was reset or deleted.
-        self.refresh(now);
         if self.dead_letters.next_warning <= now {
             self.dead_letters.next_warning = now.after_ms(WARNING_MS);
             cx.turn.facts.push(Fact::Warning(format!(
@@ -173,31 +220,44 @@ impl SharePartition {
     ) -> Progress {
         let each = |(span, cause, count): (Span, _, _)| span.map(move |at| (at, cause, count));
         let dead: Vec<_> = self.window.dead().flat_map(each).take(LETTERS_MAX).collect();
-        let (mut batch, mut spans) = (BatchBuilder::new(Codec::None), Vec::new());
-        let mut source = Source::default();
-        let fixed = LETTER_BYTES + self.key.group.len();
-        for (offset, cause, count) in dead {
+        let (group, log) = (self.key.group.clone(), replicas.partition(self.key.log));
+        let (topic, partition) = (log.name.clone(), log.index);
+        let (compression, bytes_max, now) = (queue.compression, queue.bytes_max, cx.turn.now.wall);
+        let format = Letters {
+            group: &group,
+            topic: &topic,
+            partition,
+            copies,
+            compression,
+            bytes_max,
+            now,
+        };
+        let (mut letters, mut bytes, mut source) = (Vec::new(), 0, Source::default());
+        for &(offset, cause, count) in &dead {
             if copies && offset >= source.end {
-                match self.read_source(replicas, cx, common, offset) {
+                let wanted = Demand::new((dead.len() - letters.len()) as u64, bytes_max as u64);
+                match self.read_source(replicas, cx, common, offset, wanted) {
                     Ok(read) => source = read,
-                    Err(progress) if spans.is_empty() => return progress,
+                    Err(progress) if letters.is_empty() => return progress,
                     Err(_) => break,
                 }
             }
-            let record = source.records.get(&offset);
-            let record =
-                record.filter(|r| HEADER_SIZE + fixed + copied_bytes(r) <= queue.bytes_max);
-            let bytes = fixed + record.map_or(0, copied_bytes);
-            if !spans.is_empty() && batch.size() + bytes > queue.bytes_max {
+            let original = source.records.remove(&offset).map(|record| (record, source.codec));
+            let letter = Letter { offset, cause, count, original };
+            bytes += format.bytes_of(&letter);
+            if letters.first().is_some_and(|first| bytes > format.capacity(first)) {
                 break;
             }
-            let letter = Letter { offset, cause, count, record, copies };
-            letter.push(replicas, cx, self, &mut batch);
-            spans.push(offset..offset + 1);
+            letters.push(letter);
         }
         let tag = Tag { window: self.number, sequence: common.next_number(cx.rng) };
-        let message = Message::DeadLetters(tag, queue.log, batch.build_batch().into_bytes());
-        Progress::Sending(Box::new(Retry::new(tag.sequence, message, RETRY_MS)), queue.log, spans)
+        let message = Message::DeadLetters(tag, queue.log, format.build(&mut letters));
+        Progress::Sending(Box::new(Request {
+            retry: Retry::new(tag.sequence, message, RETRY_MS),
+            log: queue.log,
+            spans: letters.iter().map(|letter| letter.offset..letter.offset + 1).collect(),
+            since: cx.now(),
+        }))
     }
 
     /// The records of the batch that has `offset`; none if they are gone for good.
@@ -207,10 +267,11 @@ impl SharePartition {
         cx: &mut Context<'_, '_>,
         common: &mut Common,
         offset: u64,
+        mut wanted: Demand,
     ) -> Result<Source, Progress> {
         let log = replicas.partition(self.key.log);
         let (until, is_sole_voter) = (log.high_watermark(), log.is_sole_voter());
-        let gone = Source { end: offset + 1, records: BTreeMap::new() };
+        let gone = Source { end: offset + 1, ..Source::default() };
         if offset < log.log_start().0 {
             return Ok(gone);
         }
@@ -218,15 +279,23 @@ impl SharePartition {
         if Offset(offset) >= until {
             return Err(later);
         }
-        match self.read(replicas, cx, common, Offset(offset), until) {
+        match self.read(replicas, cx, common, Offset(offset)..until, &mut wanted) {
             Batches::Ready(batches) | Batches::Remote(batches, _) => {
                 let records = batches[0].records(OPENED_BYTES_MAX).into_iter().flatten().flatten();
                 let records = records.map(|record| (record.offset as u64, record)).collect();
-                Ok(Source { end: batches[0].next_offset() as u64, records })
+                let codec = batches[0].attributes().codec().unwrap_or_default();
+                Ok(Source { end: batches[0].next_offset() as u64, codec, records })
             }
             Batches::Later => Err(Progress::Reading),
             Batches::Corrupt if is_sole_voter => Ok(gone),
-            Batches::Corrupt | Batches::Unavailable => Err(later),
+            Batches::Corrupt | Batches::Unavailable => {
+                let why = format!(
+                    "offset {offset} cannot be copied to the dead letter queue until it is \
+                     repaired, or the object store responds"
+                );
+                self.warn(replicas, cx, &why);
+                Err(later)
+            }
         }
     }
 }
@@ -235,72 +304,6 @@ impl SharePartition {
 #[derive(Default)]
 struct Source {
     end: u64,
+    codec: Codec,
     records: BTreeMap<u64, Record>,
-}
-
-/// An upper bound of the encoded size of what is copied from a record.
-fn copied_bytes(record: &Record) -> usize {
-    let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
-    let headers = record.headers().map(|header| header.key.len() + len(&header.value) + 10);
-    len(&record.key) + len(&record.value) + headers.sum::<usize>()
-}
-
-struct Letter<'a> {
-    offset: u64,
-    cause: Cause,
-    count: i16,
-    /// The original, if it is wanted, still exists and fits.
-    record: Option<&'a Record>,
-    copies: bool,
-}
-
-impl Letter<'_> {
-    fn push(
-        &self,
-        replicas: &Replicas,
-        cx: &Context<'_, '_>,
-        of: &SharePartition,
-        batch: &mut BatchBuilder,
-    ) {
-        let log = replicas.partition(of.key.log);
-        let cause = match self.cause {
-            Cause::Rejected => "rejected by a consumer",
-            Cause::Exhausted => "the delivery count limit was reached",
-        };
-        let omission = match self.copies && self.record.is_none() {
-            true => "; not copied, because the record is gone or exceeds max.message.bytes",
-            false => "",
-        };
-        let context = [
-            ("__dlq.errors.topic", log.name.to_string()),
-            ("__dlq.errors.partition", log.index.to_string()),
-            ("__dlq.errors.offset", self.offset.to_string()),
-            ("__dlq.errors.group", of.key.group.to_string()),
-            ("__dlq.errors.delivery.count", self.count.to_string()),
-            ("__dlq.errors.message", format!("{cause}{omission}")),
-        ];
-        let original: Vec<RecordHeader> = self.record.iter().flat_map(|r| r.headers()).collect();
-        let original = original.iter().map(|header| (&header.key[..], header.value.as_deref()));
-        let context = context.iter().map(|(key, value)| (key.as_bytes(), Some(value.as_bytes())));
-        let headers: Vec<NewHeader<'_>> = original.chain(context).collect();
-        let key = self.record.and_then(|record| record.key.as_deref());
-        let value = self.record.and_then(|record| record.value.as_deref());
-        batch.push(cx.turn.now.wall.0, key, value, &headers);
-    }
-}
-
-/// Appends letters to a queue that this node leads. `None` if the sender must try again.
-pub(super) fn append(
-    replicas: &mut Replicas,
-    cx: &Context<'_, '_>,
-    log: LogId,
-    batch: Bytes,
-) -> Option<Needs> {
-    let is_open = replicas.partitions.leads(log)
-        && replicas.partition(log).config.is_dead_letter_queue
-        && !replicas.transfers.has(log)
-        && replicas.storage().room() == Room::Free
-        && batch.len() <= replicas.storage().batch_bytes_max();
-    let batch = Batch::parse(batch).ok().filter(|batch| is_open && batch.check_crc().is_ok())?;
-    Some(replicas.append_own(cx.local, cx.turn.now, log, batch))
 }

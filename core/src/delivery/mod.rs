@@ -7,9 +7,13 @@
 mod acknowledge;
 mod acquire;
 mod dead_letters;
+mod drain;
+mod letters;
 mod partition;
+mod pieces;
 mod position;
 mod reader;
+mod receipts;
 mod requests;
 mod response;
 mod sessions;
@@ -58,7 +62,7 @@ struct Common {
     owner: i64,
     number: i64,
     output: Vec<Output>,
-    pieces: reader::Pieces,
+    pieces: pieces::Pieces,
     counts: ShareCounts,
     /// What sessions and partitions count towards `max.share.state.bytes`.
     memory: u64,
@@ -92,6 +96,7 @@ pub(crate) struct Deliveries {
     /// The requests that wait, in the order of their arrival.
     requests: BTreeMap<i64, requests::Pending>,
     statuses: status::Statuses,
+    receipts: receipts::Receipts,
     timers: BTreeSet<(Mono, Due)>,
     woken: BTreeSet<i64>,
     woken_requests: BTreeSet<i64>,
@@ -120,6 +125,11 @@ impl Deliveries {
         self.sessions.len()
     }
 
+    /// The bytes of batches that were read from disk.
+    pub fn bytes_read(&self) -> u64 {
+        self.common.pieces.bytes_read
+    }
+
     /// The requests that wait.
     pub fn waiting(&self) -> usize {
         self.requests.len()
@@ -136,7 +146,7 @@ impl Deliveries {
         std::mem::take(&mut self.common.output)
     }
 
-    /// Handles any message but the requests to a coordinator.
+    /// Handles any message but those to a coordinator.
     pub fn receive(
         &mut self,
         replicas: &mut Replicas,
@@ -145,11 +155,14 @@ impl Deliveries {
         message: Message,
     ) {
         match message {
-            Message::State(..) => unreachable!("the coordinators serve it"),
+            Message::State(..) | Message::Drained(_) => unreachable!("the coordinators take it"),
             Message::DeadLetters(tag, log, batch) => {
-                let needs = dead_letters::append(replicas, cx, log, batch);
+                let needs = self.receipts.append(replicas, cx, (from, tag), log, batch);
                 let respond = |needs| Output::Respond(needs, from, Message::Committed(tag));
                 self.common.output.extend(needs.map(respond));
+            }
+            Message::Drain(holdings, ms) => {
+                self.on_drain(replicas, from, holdings, cx.now().after_ms(ms));
             }
             Message::StatusRequest(group, logs) => {
                 let all = logs.iter().filter_map(|log| self.status(replicas, &group, *log));
@@ -236,6 +249,7 @@ impl Deliveries {
         let mut partition = self.shares.remove(&number).expect("the caller has seen it");
         self.common.charge(&mut partition.memory, 0);
         self.common.pieces.forget(number);
+        self.common.pieces.partitions = self.shares.len();
         let groups = self.by_log.get_mut(&partition.key.log).expect("it was indexed");
         groups.remove(&partition.key.group);
         if groups.is_empty() {

@@ -3,11 +3,15 @@
 //! Loading takes a new lease at the group's coordinator, which fences the previous leader. After
 //! that the whole window is written, one write at a time; later changes share the next. A change is
 //! never rolled back: its write is repeated until it is committed or fenced.
+//!
+//! If a write is capped, delivery goes on from memory, since only that can make the window smaller.
+//! No acknowledgement is confirmed until a later write succeeds.
 
 use super::dead_letters::DeadLetters;
 use super::position::Search;
+use super::reader::Reading;
 use super::{Common, Output};
-use crate::config::share::ShareConfig;
+use crate::config::share::{Backoff, ShareConfig};
 use crate::context::Context;
 use crate::metadata::internal::{OFFSETS_TOPIC, partition_of};
 use crate::replicas::Replicas;
@@ -16,7 +20,7 @@ use crate::share::messages::{Message, StateError, StateRequest, Tag, WindowKey};
 use crate::share::stored;
 use crate::share::window::{Rules, Window};
 use sordini_btree::BTreeSet;
-use sordini_log::{Epoch, LogId, Mono, Offset};
+use sordini_log::{Epoch, LogId, Mono, Now, Offset};
 use sordini_marks::Mark;
 use sordini_wire::record::group::ShareWindowValue;
 
@@ -24,6 +28,8 @@ use sordini_wire::record::group::ShareWindowValue;
 const RETRY_MS: (u64, u64) = (100, 1000);
 /// How long a refused load stands, ms.
 const REFUSAL_MS: u64 = 200;
+/// The pause before a capped write is repeated, ms.
+const REWRITE_MS: u64 = 1000;
 /// How often a window in use checks that it was not reset or deleted, ms.
 const VALIDATION_MS: u64 = 5000;
 /// By how many records a batch may take the window beyond the lock limit.
@@ -87,15 +93,22 @@ pub(super) struct SharePartition {
     pub window: Window,
     /// Nothing is delivered before this version, the first position, is committed.
     pub ready_at: u64,
+    /// The version that the coordinator has. A capped one counts as committed in the window only.
+    pub stored: u64,
+    /// When a capped write is repeated.
+    rewrite_at: Option<Mono>,
     lease: i64,
     /// The request to the coordinator, and the version that it writes.
     request: Option<(Retry, u64)>,
     validated_at: Mono,
-    /// No lock expires earlier.
+    /// No lock or pause ends earlier.
     pub expiry: Option<Mono>,
+    /// The backoff that its pauses obey.
+    backoff: Backoff,
+    pub reading: Reading,
     /// When a failed read may be repeated.
     pub reread_at: Option<Mono>,
-    /// When its cached piece of the log is dropped.
+    /// When its cached pieces of the log are dropped.
     pub piece_until: Option<Mono>,
     pub dead_letters: DeadLetters,
     /// The coordinator has asked for the load, so it goes on without a session.
@@ -118,10 +131,14 @@ impl SharePartition {
             phase: Phase::Loading,
             window: Window::default(),
             ready_at: 0,
+            stored: 0,
+            rewrite_at: None,
             lease: 0,
             request: None,
             validated_at: Mono::default(),
             expiry: None,
+            backoff: Backoff::default(),
+            reading: Reading::default(),
             reread_at: None,
             piece_until: None,
             dead_letters: DeadLetters::default(),
@@ -146,30 +163,40 @@ impl SharePartition {
     pub fn is_needed(&self) -> bool {
         self.sessions > 0
             || !self.waiters.is_empty()
-            || self.window.committed() < self.window.version()
+            || self.stored < self.window.version()
             || self.dead_letters.is_busy()
             || self.is_resumed && matches!(self.phase, Phase::Loading)
     }
 
     pub fn deadline(&self) -> Option<Mono> {
         let retry = self.request.as_ref().map(|(retry, _)| retry.at);
-        let all = [retry, self.expiry, self.reread_at, self.piece_until, self.dead_letters.due()];
-        all.into_iter().flatten().min()
+        let (reads, letters) = ([self.reread_at, self.piece_until], self.dead_letters.due());
+        let all = [retry, self.rewrite_at, self.expiry, letters].into_iter().chain(reads);
+        all.flatten().min()
     }
 
-    pub fn rules(&self, replicas: &Replicas, config: &ShareConfig) -> Rules {
+    pub fn rules(&self, replicas: &Replicas, config: &ShareConfig, now: Now) -> Rules {
         let fits = stored::records_max(replicas.record_bytes_max(), &self.key.group);
         Rules {
             attempts_max: config.attempts_max,
             locks_max: config.locks_max,
             records_max: fits.min(config.locks_max + OVERSHOOT_MAX),
             has_dead_letter_queue: config.dead_letter_topic.is_some(),
+            backoff: config.backoff,
+            now,
         }
     }
 
     /// A lock was taken or renewed.
     pub fn note_lock(&mut self, until: Mono) {
         self.expiry = Some(self.expiry.map_or(until, |known| known.min(until)));
+    }
+
+    /// Records may have been released, and so paused.
+    pub fn note_release(&mut self, rules: Rules) {
+        if rules.backoff.first_ms > 0 {
+            self.note_lock(rules.now.mono.after_ms(rules.backoff.pause_ms(1)));
+        }
     }
 
     pub fn charge(&mut self, common: &mut Common) {
@@ -203,10 +230,15 @@ impl SharePartition {
         if self.piece_until.take_if(|at| *at <= now).is_some() {
             common.pieces.forget(self.number);
         }
+        if self.rewrite_at.take_if(|at| *at <= now).is_some() {
+            self.window.touch();
+        }
         self.find_position(replicas, cx, config.reset);
         if self.is_open() {
-            if self.expiry.is_some_and(|at| at <= now) {
-                let (rules, before) = (self.rules(replicas, &config), common.counts.expired);
+            let backoff = std::mem::replace(&mut self.backoff, config.backoff);
+            if self.expiry.is_some_and(|at| at <= now) || backoff != config.backoff {
+                let rules = self.rules(replicas, &config, cx.turn.now);
+                let before = common.counts.expired;
                 self.expiry = self.window.expire(now, rules, &mut common.counts);
                 let marks = replicas.store.marks();
                 marks.mark_if(Mark::ShareLockExpired, common.counts.expired > before);
@@ -268,9 +300,16 @@ impl SharePartition {
         self.validated_at = cx.now();
         match response {
             Message::Loaded(_, value) if self.is_live(replicas) => self.open(replicas, cx, &value),
-            Message::Committed(_) => self.window.commit(version),
+            Message::Committed(_) => {
+                self.window.commit(version);
+                (self.stored, self.rewrite_at) = (version, None);
+            }
             Message::Refused(_, why) if matches!(self.phase, Phase::Loading) => {
                 self.phase = Phase::Refused(why, cx.now().after_ms(REFUSAL_MS));
+            }
+            Message::Refused(_, StateError::Capped) => {
+                self.window.commit(version);
+                self.rewrite_at = Some(cx.now().after_ms(REWRITE_MS));
             }
             _ => {
                 replicas.store.marks().mark(Mark::ShareWindowFenced);
@@ -301,6 +340,8 @@ impl SharePartition {
             self.window.truncate(end);
         }
         self.ready_at = self.window.version();
+        // Its pauses have yet to be resumed.
+        self.expiry = Some(cx.now());
         replicas.store.marks().mark(Mark::ShareWindowLoaded);
     }
 }

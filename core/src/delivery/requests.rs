@@ -5,6 +5,7 @@
 
 use super::acknowledge::{Acks, Outcome};
 use super::partition::{PARTITION_BYTES, Phase, SharePartition};
+use super::reader::Demand;
 use super::response::{self, Fetched, Results};
 use super::sessions::{CLOSES, Entry, OPENS, SessionError, SessionKey};
 use super::{Deliveries, Due, Failure};
@@ -222,7 +223,8 @@ impl Deliveries {
         for (key, outcome) in &mut pending.acks {
             let Outcome::Applied { partition, version } = *outcome else { continue };
             *outcome = Outcome::Done(match self.shares.get(&partition) {
-                Some(found) if found.window.committed() >= version => Ok(()),
+                Some(found) if found.stored >= version => Ok(()),
+                Some(found) if found.window.committed() >= version => Err(Failure::Capped),
                 None => Err(Failure::NotLeader),
                 Some(_) if pending.acks_due <= now => {
                     let session = self.sessions.get_mut(&pending.session);
@@ -252,7 +254,10 @@ impl Deliveries {
         let (holder, served) = (session.holder, session.served);
         let mut entries = std::mem::take(&mut session.entries);
         let (mut results, mut ready) = (Results::default(), Vec::new());
-        for (key, entry) in entries.iter_mut().filter(|(_, entry)| entry.is_fetched) {
+        let now = cx.now();
+        for (key, entry) in
+            entries.iter_mut().filter(|(_, e)| e.is_fetched && e.drained_until <= now)
+        {
             let attached = check_access(&pending.denied, *key)
                 .and_then(|()| self.attach(replicas, cx, (&pending.session, *key), entry));
             pending.watched.extend(attached.ok());
@@ -267,7 +272,7 @@ impl Deliveries {
         ready.rotate_left(first);
         let is_over = limits.deadline <= cx.now() || results.is_urgent();
         let available = |(_, number): &(_, i64)| {
-            self.shares[number].available(replicas, config, limits.bytes_min)
+            self.shares[number].available(replicas, config, cx.turn.now, limits.bytes_min)
         };
         let has_enough = limits.bytes_min <= 1
             || is_over
@@ -279,7 +284,8 @@ impl Deliveries {
         results
     }
 
-    /// Returns the last partition that had records.
+    /// Returns the partition behind which the next fetch is to begin: the last that had records,
+    /// unless that would pass one which is being read for this session.
     fn acquire(
         &mut self,
         replicas: &mut Replicas,
@@ -289,35 +295,28 @@ impl Deliveries {
         ready: &[(PartitionKey, i64)],
         results: &mut Results,
     ) -> Option<PartitionKey> {
-        let mut claim = Claim {
-            holder,
-            until: cx.now().after_ms(config.lock_ms),
-            records_left: limits.records_max,
-            is_strict: limits.is_strict,
-            has_records: false,
-            acquired: Vec::new(),
-        };
-        let (mut bytes_left, mut last) = (limits.bytes_max, None);
-        for (key, number) in ready {
+        let until = cx.now().after_ms(config.lock_ms);
+        let mut claim = Claim::new(holder, until, limits.records_max, limits.is_strict);
+        let (mut demand, mut last) = (Demand::new(limits.records_max, limits.bytes_max), None);
+        for (index, (key, number)) in ready.iter().enumerate() {
             if claim.records_left == 0 {
                 break;
             }
             let partition = self.shares.get_mut(number).expect("it is attached");
             let before = (partition.window.version(), partition.deadline());
-            let read = partition.acquire(
-                replicas,
-                cx,
-                &mut self.common,
-                config,
-                &mut claim,
-                &mut bytes_left,
-            );
+            let was_waiting = demand.is_waiting;
+            let read =
+                partition.acquire(replicas, cx, &mut self.common, config, &mut claim, &mut demand);
             if before != (partition.window.version(), partition.deadline()) {
                 self.woken.insert(*number);
             }
-            let (log, acquired) = (partition.key.log, std::mem::take(&mut claim.acquired));
+            let (log, acquired) = (partition.key.log, partition.window.finish(&mut claim));
+            if demand.is_waiting && !was_waiting {
+                last = index.checked_sub(1).map(|previous| ready[previous].0);
+            } else if !demand.is_waiting && !acquired.is_empty() {
+                last = Some(*key);
+            }
             if read.is_err() || !acquired.is_empty() {
-                last = read.is_ok().then_some(*key).or(last);
                 results
                     .fetched
                     .insert(*key, read.map(|records| Fetched { log, records, acquired }));
@@ -336,7 +335,7 @@ impl Deliveries {
     ) -> Result<i64, Failure> {
         let number = self.load(replicas, cx, group, key)?;
         if entry.number != Some(number) {
-            *entry = Entry { is_fetched: true, number: Some(number), ..Entry::default() };
+            (entry.number, entry.ready_at, entry.timed_out) = (Some(number), None, (0, false));
             self.shares.get_mut(&number).expect("just seen").sessions += 1;
         }
         Ok(number)
@@ -377,6 +376,7 @@ impl Deliveries {
                 let mut partition = SharePartition::new(number, key, epoch);
                 partition.charge(&mut self.common);
                 self.shares.insert(number, partition);
+                self.common.pieces.partitions = self.shares.len();
                 self.by_log.entry(log).or_default().insert(group.detached(), number);
                 self.woken.insert(number);
                 number

@@ -10,7 +10,9 @@ use crate::replicas::Replicas;
 use crate::share::messages::PartitionKey;
 use crate::share::window::Holder;
 use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_log::Mono;
 use sordini_wire::primitive::Str;
+use std::time::Duration;
 
 /// The session epochs with which a request opens and closes its session.
 pub(super) const OPENS: i32 = 0;
@@ -41,6 +43,8 @@ pub(super) struct Entry {
     pub ready_at: Option<u64>,
     /// A digest of the last acknowledgements, and whether their result has timed out.
     pub timed_out: (u64, bool),
+    /// Until then it acquires nothing here, because the member is to lose the partition.
+    pub drained_until: Mono,
 }
 
 #[derive(Clone, Debug)]
@@ -139,7 +143,7 @@ impl Deliveries {
         for partition in added {
             let entry = session.entries.entry(*partition).or_default();
             if !std::mem::replace(&mut entry.is_fetched, true) {
-                entry.ready_at = None;
+                (entry.ready_at, entry.drained_until) = (None, Mono::default());
             }
         }
         for partition in forgotten {
@@ -162,6 +166,17 @@ impl Deliveries {
         Ok(())
     }
 
+    /// A connection is throttled for so much longer. It cannot acknowledge meanwhile, so that time
+    /// does not count against its locks.
+    pub fn extend_locks(&mut self, conn: ConnId, by: Duration) {
+        for session in self.sessions.on(conn).map(|key| &self.sessions.all[key]) {
+            for number in session.entries.values().filter_map(|entry| entry.number) {
+                let Some(partition) = self.shares.get_mut(&number) else { continue };
+                partition.window.extend_locks(session.holder, by);
+            }
+        }
+    }
+
     /// Ends a session, and releases its records.
     pub(super) fn close_session(
         &mut self,
@@ -177,8 +192,9 @@ impl Deliveries {
         for number in session.entries.values().filter_map(|entry| entry.number) {
             let Some(partition) = self.shares.get_mut(&number) else { continue };
             partition.sessions -= 1;
-            let rules = partition.rules(replicas, &config);
+            let rules = partition.rules(replicas, &config, cx.turn.now);
             partition.window.release(session.holder, rules, &mut self.common.counts);
+            partition.note_release(rules);
             self.woken.insert(number);
         }
     }

@@ -122,7 +122,7 @@ fn is_acquired(entry: Entry) -> bool {
 
 fn is_retrying(entry: Entry) -> bool {
     match entry.state {
-        State::Available => entry.count > 0,
+        State::Available | State::Paused { .. } => entry.count > 0,
         State::Acquired { .. } => entry.count > 1,
         State::Settled | State::Void | State::Dead(_) => false,
     }

@@ -117,6 +117,11 @@ impl LogReader {
         self.next
     }
 
+    /// Sets about how many bytes it reads at a time.
+    pub(crate) fn set_piece_bytes(&mut self, bytes: u32) {
+        self.piece_bytes = bytes;
+    }
+
     /// Continues reading at `next`.
     pub fn skip_to(&mut self, next: Offset) {
         self.next = next;

@@ -78,6 +78,8 @@ impl Shard {
                 session.hold_back(now.mono + wait);
                 let until = session.held_until().expect("just said");
                 self.held_back.insert((until, id.conn));
+                let from = before.map_or(now.mono, |before| before.max(now.mono));
+                self.node.deliveries.extend_locks(id.conn, until - from);
             }
         }
     }

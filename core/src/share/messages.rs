@@ -58,6 +58,15 @@ pub struct Status {
     pub retrying: u64,
 }
 
+/// Partitions of a group's member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Holdings {
+    pub group: Str,
+    pub member: Str,
+    pub partitions: Vec<PartitionKey>,
+}
+
 /// See the module.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Message {
@@ -73,6 +82,11 @@ pub enum Message {
     StatusResponse(Str, Vec<Status>),
     /// From the coordinator: this window has dead letters, so it must be loaded.
     Resume(WindowKey),
+    /// From the coordinator: a member is to lose these partitions, so it must acquire nothing there
+    /// for so many ms. From feature level 4 on, like its response.
+    Drain(Holdings, u64),
+    /// The member holds no record in these partitions.
+    Drained(Holdings),
 }
 
 // No message has a floating-point field.

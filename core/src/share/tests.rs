@@ -2,14 +2,21 @@
 
 use super::stored;
 use super::window::{Ack, Claim, Holder, NotHeld, Rules, Span, State, Window};
+use crate::config::share::Backoff;
 use crate::counts::ShareCounts;
 use proptest::prelude::*;
-use sordini_log::Mono;
+use sordini_log::{Mono, Now, Wall};
 
 const BATCH: u64 = 7;
 const END: u64 = 12 * BATCH;
-const RULES: Rules =
-    Rules { attempts_max: 3, locks_max: 12, records_max: 15, has_dead_letter_queue: false };
+const RULES: Rules = Rules {
+    attempts_max: 3,
+    locks_max: 12,
+    records_max: 15,
+    has_dead_letter_queue: false,
+    backoff: Backoff { first_ms: 0, max_ms: 0 },
+    now: Now { mono: Mono(0), wall: Wall(0), disk_free: 0 },
+};
 
 /// The log: batches with gaps, and a stretch without records that is longer than the lock limit.
 fn has_record(offset: u64) -> bool {
@@ -17,14 +24,7 @@ fn has_record(offset: u64) -> bool {
 }
 
 fn fetch(window: &mut Window, holder: i64, records: u64, is_strict: bool) -> Vec<(Span, i16)> {
-    let mut claim = Claim {
-        holder: Holder(holder),
-        until: Mono(1),
-        records_left: records,
-        is_strict,
-        has_records: false,
-        acquired: Vec::new(),
-    };
+    let mut claim = Claim::new(Holder(holder), Mono(1), records, is_strict);
     let mut from = window.start();
     while let Some(next) = window.next_from(from, RULES).filter(|next| *next < END) {
         from = (next / BATCH + 1) * BATCH;
@@ -34,7 +34,7 @@ fn fetch(window: &mut Window, holder: i64, records: u64, is_strict: bool) -> Vec
             break;
         }
     }
-    claim.acquired
+    window.finish(&mut claim)
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -124,4 +124,46 @@ fn an_expired_lock_of_a_deleted_record_cannot_be_acknowledged() {
     window.skip(0..2);
     let reject = window.acknowledge((Holder(2), Mono(1)), &[(1..2, Ack::Reject)], RULES, counts);
     assert_eq!(reject, Err(NotHeld(1)));
+}
+
+#[test]
+fn a_failing_delivery_is_halved_from_half_of_the_limit_on() {
+    let rules = Rules { attempts_max: 10, locks_max: 2000, records_max: 2000, ..RULES };
+    let (mut window, counts) = (Window::new(0, []), &mut ShareCounts::default());
+    let mut attempt = || {
+        let (mut claim, mut from) = (Claim::new(Holder(1), Mono(1), 512, false), 0);
+        // The log has batches of 16 records.
+        while let Some(next) = window.next_from(from, rules) {
+            from = (next / 16 + 1) * 16;
+            let runs = std::slice::from_ref(&(next..from)).to_vec();
+            if !window.acquire(next..from, &runs, &mut claim, rules, counts) {
+                break;
+            }
+        }
+        let acquired = window.finish(&mut claim);
+        window.release(Holder(1), rules, counts);
+        window.commit(window.version());
+        acquired.iter().map(|(span, _)| span.end - span.start).sum::<u64>()
+    };
+    let sizes: Vec<u64> = (0..43).map(|_| attempt()).collect();
+    assert_eq!(sizes, [&[512; 5][..], &[256, 128, 64, 32], &[1; 32], &[32, 1]].concat());
+}
+
+#[test]
+fn a_stored_pause_goes_on_by_the_wall_clock_but_never_lasts_longer_than_a_new_one() {
+    let at = |wall_ms| Rules {
+        backoff: Backoff { first_ms: 100, max_ms: 1000 },
+        now: Now { wall: Wall(wall_ms), ..RULES.now },
+        ..RULES
+    };
+    let (mut window, counts) = (Window::new(0, []), &mut ShareCounts::default());
+    fetch(&mut window, 1, 1, true);
+    window.release(Holder(1), at(5000), counts);
+    for (wall_ms, left_ms) in [(5030, Some(70)), (5100, None), (0, Some(100))] {
+        let mut loaded = stored::decode(&stored::encode(&window)).expect("it has a position");
+        let end = loaded.expire(Mono(0), at(wall_ms), counts);
+        assert_eq!(end, left_ms.map(|ms| Mono(0).after_ms(ms)));
+        let next = if left_ms.is_some() { (1..2, 1) } else { (0..1, 2) };
+        assert_eq!(fetch(&mut loaded, 2, 1, true), [next]);
+    }
 }

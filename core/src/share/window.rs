@@ -5,16 +5,21 @@
 //!
 //! Each durable change raises the version. A released record is delivered again only once that
 //! version is committed, so its delivery count never falls. Acquisition is not durable.
+//!
+//! A record that keeps failing is delivered with ever fewer others, and after ever longer pauses if
+//! the group has a backoff.
 
+use crate::config::share::Backoff;
 use crate::counts::ShareCounts;
-use sordini_log::Mono;
+use sordini_log::{Mono, Now, Wall};
 use sordini_mutant::mutant;
 use std::ops::Range;
+use std::time::Duration;
 
 /// Offsets.
 pub type Span = Range<u64>;
 
-/// A record's last attempt is delivered alone only after this many failures.
+/// Deliveries are reduced only after this many failures, as in Kafka.
 const FAILURES_BEFORE_ISOLATION: i16 = 2;
 
 /// The share session that holds a lock.
@@ -28,6 +33,8 @@ pub enum State {
     Available,
     /// Locked by a member.
     Acquired { holder: Holder, until: Mono },
+    /// Available after a pause. Its end is stored as `wall`; `until` is `None` in a decoded window.
+    Paused { until: Option<Mono>, wall: Wall },
     /// Accepted or archived.
     Settled,
     /// Nothing to deliver: a gap, a marker, or an aborted or deleted record. It takes no lock.
@@ -49,17 +56,35 @@ pub struct Entry {
     pub state: State,
     /// Deliveries, including the current one.
     pub count: i16,
+    /// The number of records in its last delivery. It is not stored.
+    pub together: u32,
     /// The version that must be committed before anything more happens to it; 0 if it is.
     needs_commit: u64,
 }
 
 impl Entry {
     pub fn new(state: State, count: i16) -> Entry {
-        Entry { state, count, needs_commit: 0 }
+        Entry { state, count, together: 0, needs_commit: 0 }
     }
 
     pub fn is_done(self) -> bool {
         matches!(self.state, State::Settled | State::Void)
+    }
+
+    /// Whether it awaits a delivery, now or after a pause.
+    pub fn is_waiting(self) -> bool {
+        matches!(self.state, State::Available | State::Paused { .. })
+    }
+
+    /// The most records in its next delivery, if it has failed often. A record that crashes its
+    /// consumer must not use up the attempts of its neighbours.
+    fn delivery_max(self, rules: Rules) -> Option<u64> {
+        let halves_from = FAILURES_BEFORE_ISOLATION.max((rules.attempts_max + 1) / 2);
+        match self.count {
+            count if count < halves_from => None,
+            count if count + 1 == rules.attempts_max => Some(1),
+            _ => mutant!(Q13, Some(u64::from(self.together / 2).max(1)), None),
+        }
     }
 
     fn is_deliverable(self) -> bool {
@@ -92,6 +117,20 @@ pub struct Rules {
     /// The window never has more records, even to complete a batch.
     pub records_max: u64,
     pub has_dead_letter_queue: bool,
+    pub backoff: Backoff,
+    /// When a pause would begin.
+    pub now: Now,
+}
+
+impl Rules {
+    /// The state of a record that is paused for so long.
+    fn paused(self, ms: u64) -> State {
+        let wall = Wall(self.now.wall.0.saturating_add(ms as i64));
+        match ms {
+            0 => State::Available,
+            _ => State::Paused { until: Some(self.now.mono.after_ms(ms)), wall },
+        }
+    }
 }
 
 /// What one fetch may still acquire.
@@ -107,12 +146,41 @@ pub struct Claim {
     pub has_records: bool,
     /// What it has acquired in this partition, with the delivery counts.
     pub acquired: Vec<(Span, i16)>,
+    /// Once it has records that failed often, it takes only others with this count, and so many.
+    reduced: Option<(i16, u64)>,
 }
 
 impl Claim {
+    pub fn new(holder: Holder, until: Mono, records_left: u64, is_strict: bool) -> Claim {
+        let (has_records, acquired, reduced) = Default::default();
+        Claim { holder, until, records_left, is_strict, has_records, acquired, reduced }
+    }
+
+    /// How many more records of a batch it may take.
+    fn allowed(&self) -> u64 {
+        if self.is_strict { self.records_left } else { u64::MAX }
+    }
+
+    /// The same for records that the window has already.
+    fn allowed_again(&mut self, entry: Entry, rules: Rules) -> u64 {
+        let most = entry.delivery_max(rules);
+        if !self.has_records {
+            self.reduced = most.map(|most| (entry.count, most));
+        }
+        match (self.reduced, most) {
+            (None, None) => self.allowed(),
+            (Some((count, left)), _) if count == entry.count => left.min(self.allowed()),
+            _ => 0,
+        }
+    }
+
     fn add(&mut self, span: Span, count: i16) {
         self.records_left = self.records_left.saturating_sub(span.end - span.start);
         self.has_records = true;
+        if let Some((_, left)) = &mut self.reduced {
+            *left -= span.end - span.start;
+            self.records_left = self.records_left.min(*left);
+        }
         match self.acquired.last_mut() {
             Some((last, same)) if last.end == span.start && *same == count => last.end = span.end,
             _ => self.acquired.push((span, count)),
@@ -222,12 +290,12 @@ impl Window {
     pub fn skip(&mut self, span: Span) {
         debug_assert!(span.start <= self.end() || span.is_empty());
         let void = Entry::new(State::Void, 0);
-        if self.within(span.clone()).any(|(_, entry)| entry.state == State::Available) {
-            let change = |entry: Entry, _| match entry.state {
+        if self.within(span.clone()).any(|(_, entry)| entry.is_waiting()) {
+            let change = |entry: Entry, _| match entry.is_waiting() {
                 // An acknowledgement may span void offsets, but not a record whose lock has ended.
-                State::Available if entry.count > 0 => Entry::new(State::Settled, 0),
-                State::Available => void,
-                _ => entry,
+                true if entry.count > 0 => Entry::new(State::Settled, 0),
+                true => void,
+                false => entry,
             };
             self.update(span.clone(), change);
             self.touch();
@@ -272,7 +340,6 @@ impl Window {
         counts: &mut ShareCounts,
     ) -> bool {
         let locked = State::Acquired { holder: claim.holder, until: claim.until };
-        let allowed = |claim: &Claim| if claim.is_strict { claim.records_left } else { u64::MAX };
         let again = self.within(run.clone()).filter(|(_, entry)| entry.is_deliverable());
         for (span, entry) in again.collect::<Vec<_>>() {
             if entry.count >= rules.attempts_max {
@@ -282,10 +349,7 @@ impl Window {
                 self.advance();
                 continue;
             }
-            // A record that crashes its consumer must not use up its neighbours' last attempt.
-            let is_alone =
-                entry.count + 1 == rules.attempts_max && entry.count >= FAILURES_BEFORE_ISOLATION;
-            let most = if is_alone { u64::from(!claim.has_records) } else { allowed(claim) };
+            let most = claim.allowed_again(entry, rules);
             let taken = span.start..span.start + most.min(span.end - span.start);
             if !taken.is_empty() {
                 counts.acquired += taken.end - taken.start;
@@ -293,19 +357,33 @@ impl Window {
                 self.update(taken.clone(), |_, _| Entry::new(locked, entry.count + 1));
                 claim.add(taken.clone(), entry.count + 1);
             }
-            if is_alone || taken.end < span.end {
+            if taken.end < span.end {
                 claim.records_left = 0;
                 return false;
             }
         }
         let room = rules.records_max.saturating_sub(self.records);
-        let fresh = run.end.saturating_sub(self.end()).min(room).min(allowed(claim));
+        let room = if claim.reduced.is_some() { 0 } else { room };
+        let fresh = run.end.saturating_sub(self.end()).min(room).min(claim.allowed());
         if fresh > 0 {
             counts.acquired += fresh;
             claim.add(self.end()..self.end() + fresh, 1);
             self.push(self.end() + fresh, Entry::new(locked, 1));
         }
         run.end <= self.end()
+    }
+
+    /// Ends a claim in this partition, and returns what it has acquired here.
+    pub fn finish(&mut self, claim: &mut Claim) -> Vec<(Span, i16)> {
+        let acquired = std::mem::take(&mut claim.acquired);
+        let together = acquired.iter().map(|(span, _)| span.end - span.start).sum::<u64>() as u32;
+        for (span, _) in &acquired {
+            self.update(span.clone(), |entry, _| Entry { together, ..entry });
+        }
+        if claim.has_records && claim.reduced.is_some() {
+            claim.records_left = 0;
+        }
+        acquired
     }
 
     /// Applies acknowledgements for disjoint spans: all of them, or none. Renewed locks last
@@ -359,7 +437,45 @@ impl Window {
         counts.released += self.release_if(|entry| entry.is_held_by(holder), rules, counts);
     }
 
-    /// Releases the records whose locks have expired. Returns when the next lock does.
+    /// Whether a session holds any record.
+    pub fn has_locks_of(&self, member: Holder) -> bool {
+        self.ranges.iter().any(|(_, entry)| entry.is_held_by(member))
+    }
+
+    /// Makes the locks of a session last longer.
+    pub fn extend_locks(&mut self, member: Holder, by: Duration) {
+        if self.has_locks_of(member) {
+            self.update(self.start..self.end(), |entry, _| match entry.state {
+                State::Acquired { holder, until } if holder == member => {
+                    Entry { state: State::Acquired { holder, until: until + by }, ..entry }
+                }
+                _ => entry,
+            });
+        }
+    }
+
+    /// Ends the pauses that are over, and resumes those of a decoded window. None lasts longer than
+    /// if it began now, even if another clock has set it or the backoff was lowered.
+    fn update_pauses(&mut self, rules: Rules) {
+        if !self.ranges.iter().any(|(_, entry)| matches!(entry.state, State::Paused { .. })) {
+            return;
+        }
+        let Now { mono, wall: wall_now, .. } = rules.now;
+        self.update(self.start..self.end(), |entry, _| {
+            let State::Paused { until, wall } = entry.state else { return entry };
+            let left_ms = mutant!(Q14, wall.0.saturating_sub(wall_now.0).max(0) as u64, 0);
+            let state = match until.unwrap_or(mono.after_ms(left_ms)) {
+                until if until <= mono => State::Available,
+                until => match rules.backoff.pause_ms(entry.count) {
+                    most if until > mono.after_ms(most) => rules.paused(most),
+                    _ => State::Paused { until: Some(until), wall },
+                },
+            };
+            Entry { state, ..entry }
+        });
+    }
+
+    /// Ends the locks and the pauses that have expired. Returns when the next one does.
     pub fn expire(&mut self, now: Mono, rules: Rules, counts: &mut ShareCounts) -> Option<Mono> {
         let until = |entry: Entry| match entry.state {
             State::Acquired { until, .. } => Some(until),
@@ -370,7 +486,12 @@ impl Window {
             mutant!(Q03, has_expired, has_expired || entry.state == State::Settled)
         };
         counts.expired += self.release_if(is_due, rules, counts);
-        self.ranges.iter().filter_map(|(_, entry)| until(*entry)).min()
+        self.update_pauses(rules);
+        let next = |(_, entry): &(u64, Entry)| match entry.state {
+            State::Paused { until, .. } => until,
+            _ => until(*entry),
+        };
+        self.ranges.iter().filter_map(next).min()
     }
 
     fn release_if(
@@ -485,7 +606,8 @@ fn released(
     counts: &mut ShareCounts,
 ) -> Entry {
     if entry.count < rules.attempts_max {
-        return Entry { state: State::Available, needs_commit: version, ..entry };
+        let state = rules.paused(rules.backoff.pause_ms(entry.count));
+        return Entry { state, needs_commit: version, ..entry };
     }
     counts.exhausted += records;
     given_up(entry, Cause::Exhausted, version, rules)

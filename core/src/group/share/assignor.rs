@@ -2,13 +2,11 @@
 
 use super::saved::Saved;
 use crate::metadata::Metadata;
+use crate::share::messages::PartitionKey;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::message::share_group_heartbeat::TopicPartitions;
 use sordini_wire::primitive::Str;
 use std::ops::Range;
-
-/// The most partitions of a topic that a member has beyond need.
-const KEPT_MAX: usize = 32;
 
 /// The partitions of each member.
 pub(super) fn assign(saved: &Saved, metadata: &Metadata) -> BTreeMap<Str, Vec<TopicPartitions>> {
@@ -50,22 +48,29 @@ pub(super) fn has_new_partitions(saved: &Saved, metadata: &Metadata) -> bool {
     !new.is_empty()
 }
 
-/// A member's target, and those of its present partitions that it keeps.
-///
-/// Sharing a partition costs little, whereas Kafka's Java client can drop the acknowledgements for
-/// one that it has just lost. That stalls the partition until their locks expire.
-pub(super) fn keep(
+/// The partitions that a member has beyond its target, in the topics of that target.
+pub(super) fn surplus(
     target: &[TopicPartitions],
     present: &[TopicPartitions],
+) -> Vec<PartitionKey> {
+    let target: BTreeMap<_, _> = target.iter().map(|of| (of.topic_id, &of.partitions)).collect();
+    let all = present.iter().flat_map(|of| of.partitions.iter().map(|index| (of.topic_id, *index)));
+    let is_beyond = |(topic, index): &PartitionKey| {
+        target.get(topic).is_some_and(|wanted| wanted.binary_search(index).is_err())
+    };
+    all.filter(is_beyond).collect()
+}
+
+/// A member's target with these further partitions.
+pub(super) fn with_kept(
+    target: &[TopicPartitions],
+    kept: &BTreeSet<PartitionKey>,
 ) -> Vec<TopicPartitions> {
-    let present: BTreeMap<_, _> = present.iter().map(|of| (of.topic_id, &of.partitions)).collect();
     let merge = |topic: &TopicPartitions| {
-        let present = present.get(&topic.topic_id).copied().into_iter().flatten();
-        let both: BTreeSet<i32> = topic.partitions.iter().chain(present).copied().collect();
-        match both.len() <= KEPT_MAX {
-            true => TopicPartitions { partitions: both.into_iter().collect(), ..topic.clone() },
-            false => topic.clone(),
-        }
+        let kept = kept.range((topic.topic_id, i32::MIN)..=(topic.topic_id, i32::MAX));
+        let both: BTreeSet<i32> =
+            topic.partitions.iter().copied().chain(kept.map(|(_, index)| *index)).collect();
+        TopicPartitions { partitions: both.into_iter().collect(), ..topic.clone() }
     };
     target.iter().map(merge).collect()
 }
@@ -81,13 +86,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_loses_partitions_only_if_it_has_many_or_has_unsubscribed() {
+    fn a_member_can_keep_partitions_only_of_a_subscribed_topic() {
         let of = |partitions: Range<i32>| {
             vec![TopicPartitions { partitions: partitions.collect(), ..Default::default() }]
         };
-        assert_eq!(keep(&of(4..6), &of(0..4)), of(0..6));
-        assert_eq!(keep(&of(4..6), &of(0..33)), of(4..6));
-        assert!(keep(&[], &of(0..4)).is_empty());
+        let kept: BTreeSet<_> = surplus(&of(2..6), &of(0..4)).into_iter().collect();
+        assert_eq!((kept.len(), with_kept(&of(2..6), &kept)), (2, of(0..6)));
+        assert!(surplus(&[], &of(0..4)).is_empty());
     }
 
     #[test]

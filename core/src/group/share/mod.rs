@@ -1,12 +1,13 @@
 //! Membership of share groups (KIP-932), and their stored windows.
 //!
 //! Members may read the same partition at once, so an assignment takes effect with the next
-//! heartbeat and nothing is revoked. It follows from the subscriptions alone, and is not stored as
-//! a target.
+//! heartbeat, whatever the others still have. Its target follows from the subscriptions alone, and
+//! is not stored.
 
 mod assignor;
 pub mod saved;
 pub mod show;
+mod surplus;
 mod windows;
 
 use super::consumer::Refused;
@@ -44,6 +45,8 @@ pub(super) struct ShareGroup {
     looked_at: Option<Offset>,
     /// The assignment of the current epoch, once it was needed.
     target: Option<BTreeMap<Str, Vec<TopicPartitions>>>,
+    /// By member.
+    surplus: BTreeMap<Str, surplus::Surplus>,
 }
 
 impl Groups {
@@ -140,12 +143,10 @@ impl ShareGroup {
         // moved on, a second loss would leave it two epochs behind, and fence it.
         let own = draft.saved.share.assignments.get(id);
         let has_missed = sent != JOINS && own.is_some_and(|own| own.member_epoch != sent);
-        if !mutant!(G17, has_missed, false) {
-            self.assign(draft, id);
-        }
+        let has_changed = !mutant!(G17, has_missed, false) && self.assign(draft, id);
         let current = &draft.saved.share.assignments[id];
         let tells = sent != current.member_epoch || request.subscribed_topic_names.is_some();
-        let tells = tells || arrival.has_reconnected;
+        let tells = tells || has_changed || arrival.has_reconnected;
         response.member_epoch = current.member_epoch;
         response.heartbeat_interval_ms =
             draft.turn.settings.share.heartbeat_ms(draft.turn.topics, draft.id);
@@ -156,22 +157,36 @@ impl ShareGroup {
         Ok(Beat { response, is_news: tells || draft.turn.records.len() > drafted })
     }
 
-    /// Brings a member to the group's epoch.
-    fn assign(&mut self, draft: &mut Draft<'_, '_>, id: &Str) {
-        let saved = &draft.saved.share;
-        let previous_member_epoch = saved.assignments.get(id).map_or(0, |own| own.member_epoch);
-        if previous_member_epoch == saved.epoch() && saved.assignments.contains_key(id) {
-            return;
+    /// Brings a member to the group's epoch, and towards its target. Returns whether that has
+    /// changed anything.
+    fn assign(&mut self, draft: &mut Draft<'_, '_>, id: &Str) -> bool {
+        let (saved, topics) = (&draft.saved.share, draft.turn.topics);
+        let own = saved.assignments.get(id);
+        let present = own.map_or(&[][..], |own| &own.assigned_partitions);
+        let is_current = own.is_some_and(|own| own.member_epoch == saved.epoch());
+        let target = self.target.get_or_insert_with(|| assignor::assign(saved, topics));
+        let target = target.get(id).map_or(&[][..], Vec::as_slice);
+        if is_current && present == target {
+            return false;
         }
-        let target = self.target.get_or_insert_with(|| assignor::assign(saved, draft.turn.topics));
-        let present = saved.assignments.get(id).map_or(&[][..], |own| &own.assigned_partitions);
+        let target = target.to_vec();
+        let kept = self.keep(draft, id, assignor::surplus(&target, present));
+        let assigned_partitions = assignor::with_kept(&target, &kept);
+        if is_current && present == assigned_partitions {
+            return false;
+        }
+        let previous = own.map(|own| match is_current {
+            true => own.previous_member_epoch,
+            false => own.member_epoch,
+        });
         let current = ShareGroupCurrentMemberAssignmentValue {
             member_epoch: saved.epoch(),
-            previous_member_epoch,
-            assigned_partitions: assignor::keep(target.get(id).map_or(&[], Vec::as_slice), present),
+            previous_member_epoch: previous.unwrap_or(0),
+            assigned_partitions,
             ..Default::default()
         };
         put(draft, Change::Assignment(id.clone(), Some(Stored::new(&current))));
+        true
     }
 
     fn extend_session(&mut self, draft: &mut Draft<'_, '_>, id: &Str) {
@@ -181,6 +196,7 @@ impl ShareGroup {
 
     fn remove(&mut self, draft: &mut Draft<'_, '_>, id: &Str) {
         self.live.remove(draft, id);
+        self.surplus.remove(id);
         put(draft, Change::Assignment(id.clone(), None));
         put(draft, Change::Member(id.clone(), None));
         self.begin_epoch(draft);

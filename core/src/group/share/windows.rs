@@ -2,6 +2,10 @@
 //!
 //! Each load and each reset draws a new lease, and only writes under the current lease count. So a
 //! leader that has missed either is fenced, whatever the order of messages.
+//!
+//! A partition that is added to a topic which the group knows starts at offset 0, as in Kafka 4.4.
+//! The group knows a topic up to the last partition that has a window. So the first window in a
+//! topic brings one without a position for the last partition.
 
 use super::saved::Change;
 use super::{ShareGroup, put};
@@ -13,6 +17,7 @@ use crate::group::{Draft, Groups, Members, Refusal, Turn, rules};
 use crate::share::messages::{PartitionKey, StateError, WindowKey};
 use crate::share::stored::has_dead_letters;
 use rand_core::Rng;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_mutant::mutant;
 use sordini_wire::primitive::{Str, Uuid};
 use sordini_wire::record::group::ShareWindowValue;
@@ -31,15 +36,24 @@ impl Groups {
         let topic = turn.topics.topic_by_id(key.partition.0.into()).ok_or(StateError::Unknown)?;
         let done = self.with(turn, &key.group, false, |_, draft| {
             let saved = &draft.saved.share;
-            let known = saved.windows.get(&key.partition).map(|known| (**known).clone());
             let mut subscriptions = saved.members.values().flat_map(|m| &m.subscribed_topic_names);
+            if !saved.windows.contains_key(&key.partition) {
+                if !subscriptions.any(|name| **name == *topic.name) {
+                    return Err(StateError::Unknown);
+                }
+                let implied = implied_windows(draft, key.partition);
+                if !admits(draft, implied.len()) {
+                    return Err(StateError::Capped);
+                }
+                put_starts(draft, &implied);
+            }
+            let known =
+                draft.saved.share.windows.get(&key.partition).map(|known| (**known).clone());
             let known = match known {
                 Some(known) if known.owner == owner && known.sequence >= sequence => {
                     return Ok((known.sequence == sequence).then_some(known));
                 }
-                Some(known) => known,
-                None if subscriptions.any(|name| **name == *topic.name) => Default::default(),
-                None => return Err(StateError::Unknown),
+                known => known.unwrap_or_default(),
             };
             let value = ShareWindowValue { lease: new_lease(draft), owner, sequence, ..known };
             store(draft, key.partition, &value).map(|()| Some(value))
@@ -84,8 +98,13 @@ impl Groups {
     ) -> Result<(), Refused> {
         let done = self.with(turn, id, !starts.is_empty(), |members, draft| {
             let is_new = |(key, _): &&(_, i64)| !draft.saved.share.windows.contains_key(key);
-            let new = starts.iter().filter(is_new).count() * (2 * ENTRY_BYTES + id.len());
-            if !draft.turn.budget.admits(new as u64, 0) {
+            let highest: BTreeMap<Uuid, i32> =
+                starts.iter().map(|(key, _)| *key).collect::<BTreeSet<_>>().into_iter().collect();
+            let implied = highest.into_iter().flat_map(|key| implied_windows(draft, key));
+            let all: BTreeMap<_, _> = implied.chain(starts.iter().copied()).collect();
+            let starts: Vec<_> = all.into_iter().collect();
+            let new = starts.iter().filter(is_new).count();
+            if !admits(draft, new) {
                 let why = "The broker has reached max.group.state.bytes.";
                 return Err(Refused::new(Refusal::Capped, why.into()));
             }
@@ -93,11 +112,7 @@ impl Groups {
             if draft.saved.share.group.is_none() {
                 group.begin_epoch(draft);
             }
-            for (key, start) in starts {
-                let (lease, start_offset) = (new_lease(draft), (*start).max(-1));
-                let value = ShareWindowValue { lease, start_offset, ..Default::default() };
-                put(draft, Change::Window(*key, Some(Stored::new(&value))));
-            }
+            put_starts(draft, &starts);
             Ok(())
         });
         done.unwrap_or(Ok(()))
@@ -169,6 +184,34 @@ fn empty_group<'a>(
             Err(Refused::new(Refusal::NotEmpty, "The group is not empty.".into()))
         }
         group => Ok(group),
+    }
+}
+
+/// The start offsets to store before a partition gets a window.
+fn implied_windows(draft: &Draft<'_, '_>, (id, index): PartitionKey) -> Vec<(PartitionKey, i64)> {
+    let known = draft.saved.share.windows.range((id, i32::MIN)..=(id, i32::MAX)).next_back();
+    match known {
+        Some(((_, last), _)) => {
+            (last + 1..=index).map(|added| ((id, added), mutant!(Q09, 0, -1))).collect()
+        }
+        None => {
+            let topic = draft.turn.topics.topic_by_id(id.into());
+            topic.iter().map(|topic| ((id, topic.partitions.len() as i32 - 1), -1)).collect()
+        }
+    }
+}
+
+/// Whether `max.group.state.bytes` has room for so many new windows.
+fn admits(draft: &mut Draft<'_, '_>, windows: usize) -> bool {
+    draft.turn.budget.admits((windows * (2 * ENTRY_BYTES + draft.id.len())) as u64, 0)
+}
+
+/// Stores empty windows, which fences their leaders.
+fn put_starts(draft: &mut Draft<'_, '_>, starts: &[(PartitionKey, i64)]) {
+    for (key, start) in starts {
+        let (lease, start_offset) = (new_lease(draft), (*start).max(-1));
+        let value = ShareWindowValue { lease, start_offset, ..Default::default() };
+        put(draft, Change::Window(*key, Some(Stored::new(&value))));
     }
 }
 

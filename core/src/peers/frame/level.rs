@@ -65,5 +65,8 @@ fn query_level(query: &Query) -> FeatureLevel {
             | ShareMessage::StatusResponse(..)
             | ShareMessage::Resume(_),
         ) => FeatureLevel::QUEUES,
+        Query::Share(ShareMessage::Drain(..) | ShareMessage::Drained(_)) => {
+            FeatureLevel::GROUP_SETTINGS
+        }
     }
 }

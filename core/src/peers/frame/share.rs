@@ -1,7 +1,7 @@
 //! The encoding of share groups' messages.
 
 use super::{name, numbers, put_text};
-use crate::share::messages::{Message, StateError, StateRequest, Status, Tag, WindowKey};
+use crate::share::messages::{Holdings, Message, StateError, StateRequest, Status, Tag, WindowKey};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use sordini_log::LogId;
 use sordini_wire::primitive::Uuid;
@@ -41,6 +41,15 @@ pub(super) fn put(out: &mut BytesMut, message: &Message) {
             out.put_u8(8);
             put_key(out, key);
         }
+        Message::Drain(holdings, ms) => {
+            out.put_u8(9);
+            out.put_u64(*ms);
+            put_holdings(out, holdings);
+        }
+        Message::Drained(holdings) => {
+            out.put_u8(10);
+            put_holdings(out, holdings);
+        }
         Message::StatusRequest(group, logs) => {
             out.put_u8(6);
             put_text(out, group);
@@ -73,6 +82,11 @@ pub(super) fn read(bytes: &mut Bytes) -> Option<Message> {
         6 => Message::StatusRequest(name(bytes)?, rest(bytes, log)?),
         7 => Message::StatusResponse(name(bytes)?, rest(bytes, status)?),
         8 => Message::Resume(key(bytes)?),
+        9 => {
+            let ms = bytes.try_get_u64().ok()?;
+            Message::Drain(holdings(bytes)?, ms)
+        }
+        10 => Message::Drained(holdings(bytes)?),
         _ => return None,
     })
 }
@@ -97,6 +111,26 @@ fn put_key(out: &mut BytesMut, WindowKey { group, partition: (topic, index), log
 fn key(bytes: &mut Bytes) -> Option<WindowKey> {
     let (group, topic) = (name(bytes)?, Uuid(bytes.try_get_u128().ok()?.to_be_bytes()));
     Some(WindowKey { group, partition: (topic, bytes.try_get_i32().ok()?), log: log(bytes)? })
+}
+
+fn put_holdings(out: &mut BytesMut, Holdings { group, member, partitions }: &Holdings) {
+    put_text(out, group);
+    put_text(out, member);
+    for (topic, index) in partitions {
+        out.put_slice(&topic.0);
+        out.put_i32(*index);
+    }
+}
+
+fn holdings(bytes: &mut Bytes) -> Option<Holdings> {
+    let partition = |bytes: &mut Bytes| {
+        Some((Uuid(bytes.try_get_u128().ok()?.to_be_bytes()), bytes.try_get_i32().ok()?))
+    };
+    Some(Holdings {
+        group: name(bytes)?,
+        member: name(bytes)?,
+        partitions: rest(bytes, partition)?,
+    })
 }
 
 fn log(bytes: &mut Bytes) -> Option<LogId> {

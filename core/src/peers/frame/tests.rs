@@ -156,14 +156,18 @@ fn all() -> Vec<Frame> {
     bodies.into_iter().map(of_log).chain(rest).chain(shares).collect()
 }
 
-fn share_messages() -> [share::Message; 9] {
+fn share_messages() -> [share::Message; 11] {
     let (log, group) = (LogId(7), Str::from("workers"));
     let tag = share::Tag { window: -5, sequence: 6 };
     let key = share::WindowKey { group: group.clone(), partition: (Uuid([3; 16]), 2), log };
     let value = ShareWindowValue { lease: 1, owner: 2, start_offset: 40, ..Default::default() };
     let status = share::Status { log, log_start: 1, high_watermark: 9, acquired: 3, retrying: 2 };
     let load = share::StateRequest::Load { owner: 2, leader_epoch: 4 };
+    let (member, partitions) = ("worker".into(), vec![key.partition, (Uuid([4; 16]), 0)]);
+    let holdings = share::Holdings { group: group.clone(), member, partitions };
     [
+        share::Message::Drain(holdings.clone(), 10_000),
+        share::Message::Drained(holdings),
         share::Message::Resume(key.clone()),
         share::Message::State(tag, key.clone(), load),
         share::Message::State(tag, key, share::StateRequest::Write(value.clone())),

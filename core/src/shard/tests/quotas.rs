@@ -13,7 +13,7 @@ const LENIENT: i16 = 5;
 
 impl Rig {
     /// Sets a quota for everybody who has none of his own.
-    fn limit(&mut self, kind: &str, key: &str, value: f64) {
+    pub(super) fn limit(&mut self, kind: &str, key: &str, value: f64) {
         let part = EntityData { entity_type: kind.into(), entity_name: None, ..Default::default() };
         let op = OpData { key: key.into(), value, remove: false, ..Default::default() };
         let entry = EntryData { entity: vec![part], ops: vec![op], ..Default::default() };

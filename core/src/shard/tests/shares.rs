@@ -3,6 +3,7 @@
 use super::*;
 use sordini_wire::batch::{Batch, split};
 use sordini_wire::message::alter_share_group_offsets::*;
+use sordini_wire::message::create_partitions::*;
 use sordini_wire::message::describe_share_group_offsets::*;
 use sordini_wire::message::fetch::FetchResponse;
 use sordini_wire::message::find_coordinator::*;
@@ -79,14 +80,35 @@ fn queue(broker: &[(&str, &str)], group: &[(&str, &str)]) -> Rig {
 }
 
 fn heartbeat(rig: &mut Rig, member_epoch: i32) -> ShareGroupHeartbeatResponse {
+    heartbeat_of(rig, "a", member_epoch)
+}
+
+fn heartbeat_of(rig: &mut Rig, member: &str, member_epoch: i32) -> ShareGroupHeartbeatResponse {
     let request = ShareGroupHeartbeatRequest {
         group_id: GROUP.into(),
-        member_id: "a".into(),
+        member_id: member.into(),
         member_epoch,
         subscribed_topic_names: Some(vec![TOPIC.into()]),
         ..Default::default()
     };
     rig.ask(&request, 1)
+}
+
+fn grow(rig: &mut Rig, count: i32) {
+    let (name, assignments) = (TOPIC.into(), None);
+    let topics = vec![CreatePartitionsTopic { name, count, assignments, ..Default::default() }];
+    let request = CreatePartitionsRequest { topics, ..Default::default() };
+    assert_eq!(rig.ask::<_, CreatePartitionsResponse>(&request, 3).results[0].error_code, 0);
+}
+
+/// Appends a batch of so many records with this value.
+fn write(rig: &mut Rig, (partition, codec): (i32, Codec), count: usize, value: &[u8]) {
+    let mut batch = BatchBuilder::new(codec);
+    (0..count).for_each(|_| batch.push(rig.now.wall.0, None, Some(value), &[]));
+    let mut request = produce(TOPIC, batch.build());
+    request.topic_data[0].partition_data[0].index = partition;
+    let response: ProduceResponse = rig.ask(&request, PRODUCE);
+    assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
 }
 
 /// The start offset and the lag.
@@ -106,12 +128,13 @@ fn position(rig: &mut Rig) -> (i64, i64) {
 struct Member {
     conn: ConnId,
     epoch: i32,
+    partition: i32,
 }
 
 impl Member {
     fn new(rig: &mut Rig, number: u64) -> Member {
         rig.turn(opened(ConnId(number)));
-        Member { conn: ConnId(number), epoch: 0 }
+        Member { conn: ConnId(number), epoch: 0, partition: 0 }
     }
 
     fn request(&mut self, rig: &Rig, acks: &[(i64, i64, &[i8])]) -> ShareFetchRequest {
@@ -122,8 +145,11 @@ impl Member {
             ..Default::default()
         };
         let acknowledgement_batches = acks.iter().map(batch).collect();
-        let partition =
-            share_fetch::FetchPartition { acknowledgement_batches, ..Default::default() };
+        let partition = share_fetch::FetchPartition {
+            partition_index: self.partition,
+            acknowledgement_batches,
+            ..Default::default()
+        };
         let topic_id = rig.shard.node().metadata().topic(TOPIC).expect("created").id.into();
         let topic =
             share_fetch::FetchTopic { topic_id, partitions: vec![partition], ..Default::default() };
@@ -319,4 +345,127 @@ fn idle_groups_ask_for_no_turn() {
     let node = rig.shard.node();
     assert_eq!((node.deliveries.deadline(), node.deliveries.memory()), (None, 0));
     assert!(node.coordinators.deadline() > Some(rig.now.mono.after_ms(60_000)));
+}
+
+#[test]
+fn only_a_partition_that_is_added_to_a_known_topic_starts_at_its_first_record() {
+    let rig = &mut coordinating(&[]);
+    rig.create(TOPIC, &[]);
+    grow(rig, 3);
+    assert_eq!(heartbeat(rig, 0).error_code, 0);
+    assert_eq!(Member::new(rig, 2).fetch(rig, 10), []);
+    // The group is empty while the topic grows, and has never fetched partitions 1 and 2.
+    assert_eq!(heartbeat(rig, -1).error_code, 0);
+    grow(rig, 5);
+    (1..5).for_each(|partition| write(rig, (partition, Codec::None), 2, b"job"));
+    assert_eq!(heartbeat(rig, 0).error_code, 0);
+    let firsts = [4, 3, 2, 1].map(|partition| {
+        Member { partition, ..Member::new(rig, 10 + partition as u64) }.fetch(rig, 10)
+    });
+    assert_eq!(firsts, [vec![(0, 1, 1)], vec![(0, 1, 1)], vec![], vec![]]);
+}
+
+#[test]
+fn a_member_loses_a_partition_once_it_holds_nothing_there() {
+    let rig = &mut queue(&[], &[]);
+    assert_eq!(heartbeat(rig, -1).error_code, 0);
+    grow(rig, 2);
+    let assigned = |rig: &mut Rig, member| {
+        heartbeat_of(rig, member, 0).assignment.expect("told").topic_partitions.remove(0).partitions
+    };
+    assert_eq!(assigned(rig, "3"), [0, 1]);
+    let mut old = Member::new(rig, 3);
+    assert_eq!(old.fetch(rig, 2), [(0, 1, 1)]);
+    assert_eq!(assigned(rig, "2"), [0]);
+    assert_eq!([assigned(rig, "3"), assigned(rig, "3")], [[0, 1], [0, 1]]);
+    assert_eq!(old.fetch(rig, 2), [], "it gets no more there");
+    assert_eq!(old.ack(rig, &[(0, 1, &[ACCEPT])]), 0);
+    assert_eq!([assigned(rig, "3"), assigned(rig, "3")], [vec![0, 1], vec![1]]);
+}
+
+#[test]
+fn pauses_double_outlast_their_sessions_and_end_a_waiting_fetch() {
+    let keys = ["share.redelivery.backoff.ms", "share.redelivery.backoff.max.ms"];
+    let rig = &mut queue(&[], &[(keys[0], "1000"), (keys[1], "3000")]);
+    for wrong in [(keys[0], "-1"), (keys[0], "3001"), (keys[1], "999"), (keys[1], "86400001")] {
+        assert_eq!(configure(rig, (32, GROUP), &[wrong]), 40, "{wrong:?}");
+    }
+    let mut member = Member::new(rig, 2);
+    assert_eq!(member.fetch(rig, 10), [(0, 9, 1)]);
+    assert_eq!(member.ack(rig, &[(1, 9, &[ACCEPT])]), 0);
+    for (count, pause_ms) in [(2, 1000), (3, 2000), (4, 3000)] {
+        member.disconnect(rig);
+        assert_eq!(rig.shard.snapshot().share_memory, 0);
+        rig.wait(500);
+        member = Member::new(rig, 10 + count as u64);
+        let request = member.request(rig, &[]);
+        let request = ShareFetchRequest { max_wait_ms: 10_000, max_records: 10, ..request };
+        rig.turn(Event::Bytes { conn: member.conn, bytes: frame(&request, 2) });
+        [0, 0, 0, pause_ms - 501].into_iter().for_each(|ms| rig.wait(ms));
+        assert!(rig.answers.is_empty());
+        assert_eq!(rig.shard.node().deliveries.deadline(), Some(rig.now.mono.after_ms(1)));
+        rig.wait(1);
+        let response: ShareFetchResponse = rig.answer(member.conn, 2).expect("the pause is over");
+        assert_eq!(response.responses[0].partitions[0].acquired_records[0].delivery_count, count);
+    }
+    assert_eq!(member.ack(rig, &[(0, 0, &[RELEASE])]), 0);
+    assert_eq!(configure(rig, (32, GROUP), &[(keys[0], "0")]), 0);
+    assert_eq!(Member::new(rig, 3).fetch(rig, 10), [(0, 0, 5)]);
+}
+
+#[test]
+fn a_capped_window_confirms_nothing_until_it_has_shrunk() {
+    let rig = &mut queue(&[("max.group.state.bytes", "20000")], &[]);
+    write(rig, (0, Codec::None), 1990, b"job");
+    let mut member = Member::new(rig, 2);
+    assert_eq!(member.fetch(rig, 2000), [(0, 1999, 1)]);
+    assert_eq!(member.ack(rig, &[(0, 1999, &[RELEASE, ACCEPT].repeat(1000))]), 44);
+    assert_eq!(position(rig), (0, 2000));
+    let again = member.fetch(rig, 2000);
+    assert_eq!(again, (0..1000).map(|n| (2 * n, 2 * n, 2)).collect::<Vec<_>>());
+    let acks: Vec<_> = again.iter().map(|(at, ..)| (*at, *at, &[ACCEPT][..])).collect();
+    assert_eq!(member.ack(rig, &acks), 0);
+    assert_eq!(position(rig), (2000, 0));
+}
+
+#[test]
+fn a_lock_does_not_run_while_its_connection_is_throttled() {
+    let rig = &mut queue(&[], &[]);
+    write(rig, (0, Codec::None), 1, &[0; 100_000]);
+    write(rig, (0, Codec::None), 1, &[0; 100_000]);
+    let mut member = Member::new(rig, 2);
+    assert_eq!(member.fetch(rig, 10), [(0, 9, 1)]);
+    rig.limit("client-id", "consumer_byte_rate", 1000.0);
+    assert_eq!(member.fetch(rig, 10), [(10, 10, 1)]);
+    rig.wait(100_000);
+    assert_eq!(member.ack(rig, &[(0, 10, &[ACCEPT])]), 0);
+}
+
+#[test]
+fn letters_have_the_codec_of_their_queue_or_else_of_their_records() {
+    let group = [
+        ("errors.deadletterqueue.topic.name", "dlq.jobs"),
+        ("errors.deadletterqueue.copy.record.enable", "true"),
+    ];
+    for (wanted, codec, copies) in [
+        ("zstd", Codec::Zstd, true),
+        ("producer", Codec::Lz4, true),
+        ("uncompressed", Codec::None, false),
+    ] {
+        let rig = &mut queue(&[], &group);
+        let enable = ("errors.deadletterqueue.group.enable", "true");
+        rig.create(
+            "dlq.jobs",
+            &[enable, ("compression.type", wanted), ("max.message.bytes", "5000")],
+        );
+        write(rig, (0, Codec::Lz4), 1, &[7; 20_000]);
+        let mut member = Member::new(rig, 2);
+        assert_eq!(member.fetch(rig, 11), [(0, 10, 1)]);
+        assert_eq!(member.ack(rig, &[(0, 9, &[ACCEPT]), (10, 10, &[REJECT])]), 0);
+        let response: FetchResponse = rig.ask(&fetch("dlq.jobs", 0), FETCH);
+        let records = response.responses[0].partitions[0].records.as_ref().expect("records");
+        let batch = Batch::parse(records.contiguous().expect("in memory")).expect("one batch");
+        let letter = batch.records(1 << 20).expect("valid").flatten().next().expect("a letter");
+        assert_eq!((batch.attributes().codec(), letter.value.is_some()), (Ok(codec), copies));
+    }
 }

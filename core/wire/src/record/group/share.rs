@@ -93,5 +93,8 @@ crate::messages! {
         state: i8 [0+];
         /// Completed delivery attempts.
         delivery_count: i16 [0+];
+        /// When available records may be delivered again, ms since the epoch; -1 at once. Only a
+        /// group with a backoff has it, which needs feature level 4.
+        paused_until: i64 [0+] tag 0 = -1;
     }
 }
