@@ -1,11 +1,14 @@
 //! Check 21: share groups deliver each record until it is settled, and never afterwards.
 //!
-//! All rules compare the order of requests and responses, so they hold across leader epochs and
-//! need no clock. The auditor has drained each group before (`world/share_audit.rs`).
+//! All rules but that of pauses compare the order of requests and responses, so they hold across
+//! leader epochs and need no clock. The auditor has drained each group before
+//! (`world/share_audit.rs`).
 
 use super::{Check, Looks};
-use crate::heap::Nanos;
-use crate::ledger::shares::{History, Progress, Reset, ShareGroup, Verdict, Window};
+use crate::heap::{MS, Nanos};
+use crate::ledger::shares::{
+    Ack, Delivery, History, Progress, Reset, Settings, ShareGroup, Verdict, Window,
+};
 use crate::ledger::transactions::End;
 use crate::ledger::{Ledger, Part, Place, Views};
 
@@ -77,6 +80,12 @@ impl Case<'_> {
                     return Err(format!("was locked twice: {other:?} during {ack:?}"));
                 }
                 let is_next = ack.verdict == Verdict::Release && other.count > ack.of.count;
+                if is_next
+                    && self.is_early(ack, other)
+                    && !looks.excuses(self.may_be_reset((ack.of.opened, other.answered)))
+                {
+                    return Err(format!("was delivered during its pause: {other:?} after {ack:?}"));
+                }
                 if other.asked >= confirmed
                     && !is_next
                     && !looks.excuses(self.may_be_reset((ack.of.opened, other.answered)))
@@ -86,6 +95,15 @@ impl Case<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Whether a released record has returned before the end of its pause. The next leader may take
+    /// that from a clock which is ahead.
+    fn is_early(&self, ack: &Ack, next: &Delivery) -> bool {
+        let pause = self.ledger.soonest(self.group.settings.pause_after(ack.of.count));
+        let skew = (self.ledger.ahead_ms + self.ledger.behind_ms) as u64 * MS;
+        let early = ack.sent..ack.sent + pause.saturating_sub(skew);
+        !ack.of.is_ambiguous && next.asked >= ack.of.asked && early.contains(&next.answered)
     }
 
     /// The start offset is stored before a delivery, never falls, and passes accepted records.
@@ -161,11 +179,9 @@ impl Case<'_> {
     fn origin(&self, calm: Nanos) -> Option<(i64, Nanos)> {
         let last = self.resets.iter().max_by_key(|reset| reset.sent);
         let Some(last) = last else {
-            return if self.group.settings.reset == "earliest" {
-                Some((0, 0))
-            } else {
-                self.seen(0)
-            };
+            let Settings { reset, growing, .. } = &self.group.settings;
+            let is_added = self.partition > 0 && growing.as_ref() == Some(&self.window.topic);
+            return if reset == "earliest" || is_added { Some((0, 0)) } else { self.seen(0) };
         };
         let is_alone = self.resets.iter().filter(|r| r.ended >= Some(last.sent)).count() == 1;
         match last.starts.get(self.partition as usize) {

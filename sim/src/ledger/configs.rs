@@ -203,7 +203,8 @@ impl Ledger {
     pub fn insync_replicas_max(&self) -> usize {
         let touched = self.configs.touched().filter(|(_, key)| *key == INSYNC);
         let all = touched.flat_map(|setting| self.numbers(setting, 1, (0, Ms::MAX)));
-        all.fold(self.insync_replicas_min, i64::max) as usize
+        let queues = self.shares.groups.values().filter_map(|group| group.settings.queue_insync);
+        all.chain(queues.map(|n| n as i64)).fold(self.insync_replicas_min, i64::max) as usize
     }
 
     /// Whether any segment may have been dropped by now.

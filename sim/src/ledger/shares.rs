@@ -26,6 +26,26 @@ pub struct Settings {
     pub queue: Option<String>,
     /// `errors.deadletterqueue.copy.record.enable`.
     pub copies: bool,
+    /// The queue's own `min.insync.replicas`.
+    pub queue_insync: Option<u64>,
+    /// The queue's own `compression.type`.
+    pub queue_codec: Option<String>,
+    /// `share.redelivery.backoff.ms`.
+    pub pause_ms: u64,
+    /// One of its topics, to which members add partitions once they have read from it.
+    pub growing: Option<String>,
+}
+
+impl Settings {
+    /// `share.redelivery.backoff.max.ms`.
+    pub fn pause_ms_max(&self) -> u64 {
+        3 * self.pause_ms
+    }
+
+    /// The pause after the delivery with this count has failed.
+    pub fn pause_after(&self, count: i16) -> u64 {
+        (1..count).fold(self.pause_ms, |ms, _| self.pause_ms_max().min(2 * ms))
+    }
 }
 
 /// A fetch has acquired a record.
@@ -33,6 +53,8 @@ pub struct Settings {
 pub struct Delivery {
     /// The delivery count.
     pub count: i16,
+    /// The number of records that the fetch has acquired in the partition.
+    pub together: usize,
     /// When the fetch's session was opened.
     pub opened: Nanos,
     /// When the fetch was sent.
@@ -147,6 +169,8 @@ pub struct ShareGroup {
     pub configured_ms: Option<i64>,
     /// Whether its dead letter queue is known to exist.
     pub has_queue: bool,
+    /// The partitions that its growing topic is known to have.
+    pub grown_to: i32,
     /// Whether a fetch may have met a node that lacked the configuration.
     pub met_defaults: bool,
     /// By the administrator's number and request time.

@@ -4,6 +4,7 @@
 //! The first member configures the group. A member keeps a share session with each leader
 //! ([`session`]), and may go on using it after it has left the group, as a slow client does.
 
+mod growth;
 pub(crate) mod requests;
 mod session;
 
@@ -38,6 +39,10 @@ pub const ROW: Row = Row {
         ("locks", "100", "share.partition.max.record.locks"),
         ("dead_letters", "false", "use a dead letter queue"),
         ("copies", "true", "copy records to the dead letter queue"),
+        ("queue_insync", "", "min.insync.replicas of the dead letter queue"),
+        ("queue_codec", "", "compression.type of the dead letter queue: gzip, snappy, lz4 or zstd"),
+        ("pause", "\"0ms\"", "share.redelivery.backoff.ms; the longest pause is three times that"),
+        ("grows", "false", "also read a topic to which the members add partitions"),
         ("releases", "15", "percentage of records that are released"),
         ("breaks", "false", "all members leave regularly, so that offsets can be reset"),
         LOSES,
@@ -66,6 +71,7 @@ const BREAK: Nanos = 350 * MS;
 enum Step {
     Configure,
     CreateQueue,
+    Grow(growth::Act),
     FindCoordinator,
     Heartbeat,
     /// Looks up names and leaders, if any are missing.
@@ -105,8 +111,9 @@ struct Member {
 fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     let group = format!("share-{}", params.number("group", 0..1000)?.unwrap_or(0));
     let sources = params.text("sources")?.unwrap_or_default();
+    let growing = params.flag("grows")?.unwrap_or(false).then(|| format!("jobs.{group}"));
     let settings = Settings {
-        topics: sources.split_whitespace().map(str::to_owned).collect(),
+        topics: sources.split_whitespace().map(str::to_owned).chain(growing.clone()).collect(),
         reset: params.text("reset")?.unwrap_or_else(|| "earliest".into()),
         read_committed: params.flag("read_committed")?.unwrap_or(false),
         lock_ms: params.time("lock")?.unwrap_or(300 * MS) / MS,
@@ -114,6 +121,10 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         locks: params.number("locks", 1..4001)?.unwrap_or(100),
         queue: params.flag("dead_letters")?.unwrap_or(false).then(|| format!("dlq.{group}")),
         copies: params.flag("copies")?.unwrap_or(true),
+        queue_insync: params.number("queue_insync", 1..17)?,
+        queue_codec: params.text("queue_codec")?,
+        pause_ms: params.time("pause")?.unwrap_or(0) / MS,
+        growing,
     };
     let sessions = Sessions::new(&group, params.number("releases", 0..101)?.unwrap_or(15));
     let takes_breaks = params.flag("breaks")?.unwrap_or(false);
@@ -125,7 +136,8 @@ fn draw(chance: &mut Chance) -> String {
     let resets = ["earliest", "earliest", "latest", "latest", "by_duration:PT0.2S"];
     format!(
         "group = {}\nreset = \"{}\"\nread_committed = {}\nlock = \"{}\"\nattempts = {}\n\
-         locks = {}\ndead_letters = {}\ncopies = {}\nreleases = {}\nbreaks = {}\n",
+         locks = {}\ndead_letters = {}\ncopies = {}\nreleases = {}\nbreaks = {}\n\
+         pause = \"{}\"\ngrows = {}\n{}",
         chance.below(3),
         chance.pick(&resets),
         chance.odds(1, 2),
@@ -136,6 +148,9 @@ fn draw(chance: &mut Chance) -> String {
         chance.odds(2, 3),
         chance.pick(&[5, 15, 50]),
         chance.odds(1, 3),
+        chance.pick(&["0ms", "0ms", "0ms", "30ms", "200ms"]),
+        chance.odds(1, 3),
+        chance.pick(&["", "", "queue_codec = \"lz4\"\n", "queue_codec = \"snappy\"\n"]),
     )
 }
 
@@ -164,6 +179,10 @@ impl Member {
         // Sometimes records are given up before their queue exists.
         if lacks_queue && ctx.chance.odds(1, 3) {
             return vec![Step::CreateQueue];
+        }
+        let growth = growth::plan(ctx, &self.group);
+        if !growth.is_empty() {
+            return growth.into_iter().map(Step::Grow).collect();
         }
         if self.takes_breaks && ctx.now % PERIOD > PERIOD - BREAK {
             return match ctx.chance.below(6) {
@@ -198,7 +217,10 @@ impl Member {
             Step::FindCoordinator => ctx.find_coordinator(&self.group),
             Step::Configure if ctx.ledger.share_group(&self.group).configured_ms.is_some() => None?,
             Step::Configure => ctx.ask(&requests::configure(&self.group, &settings), 1, 0),
-            Step::CreateQueue => ctx.ask(&requests::create_queue(settings.queue.as_ref()?), 7, 0),
+            Step::CreateQueue => {
+                ctx.ask(&requests::create_queue(settings.queue.as_ref()?, &settings), 7, 0)
+            }
+            Step::Grow(act) => growth::request(ctx, settings.growing.as_ref()?, act),
             Step::Heartbeat | Step::Vanish => {
                 if self.epoch == 0 {
                     self.membership.join(ctx.now);
@@ -223,7 +245,9 @@ impl Member {
 
     /// It goes on under a new member ID.
     fn restart(&mut self) {
-        (self.lives, self.epoch, self.membership) = (self.lives + 1, 0, Membership::default());
+        // Leaders drain a member only while its sessions have its ID.
+        self.lives = self.sessions.generation.max(self.lives + 1);
+        (self.epoch, self.membership) = (0, Membership::default());
         self.assigned.clear();
     }
 
@@ -298,6 +322,7 @@ impl Member {
                 ctx.ledger.share_group(&self.group).has_queue |= exists;
                 Ok(if exists { Outcome::Success } else { Outcome::Unknown(code) })
             }
+            Step::Grow(act) => growth::on_response(ctx, (&self.group, act), asked, body),
             Step::Heartbeat => self.on_heartbeat(ctx, asked, wire::decoded(body, asked.version)?),
             Step::Vanish => {
                 self.on_heartbeat(ctx, asked, wire::decoded(body, asked.version)?)?;
@@ -381,7 +406,7 @@ impl Load for Member {
             }
             self.plan.clear();
         }
-        self.sessions.lost(ctx);
+        self.sessions.lost(ctx, self.lives);
         self.leaders.clear();
     }
 

@@ -91,6 +91,10 @@ fn share(chance: &mut Chance, out: &mut String, shape: &Shape) {
         let clients = 1 + chance.below(3);
         add(chance, out, "share", (clients, 40));
         let _ = writeln!(out, "sources = \"{sources}\"");
+        if shape.replicas > 2 && chance.odds(1, 2) {
+            // Any node that is down then takes the queue below its minimum.
+            let _ = writeln!(out, "queue_insync = {}", shape.replicas);
+        }
     }
     if chance.odds(1, 4) {
         // A reset needs an empty group, and matters most while a member still holds records.

@@ -24,6 +24,7 @@
 //! | `census`, `auditor` | the same for transactions, tables, offsets and settings |
 //! | `share_audit`, `streams_audit` | last members, who must get every record and every task |
 //! | `kafka_audit` | the records of groups against Kafka's rules for loading them |
+//! | `share_costs` | what a share group reads for a backlog, and what its members keep |
 //! | `index_audit` | index files against their segments |
 //! | `idle_audit` | what an idle node must have let go |
 //! | `journal_audit` | seals, and the report of a corrupt commit batch |
@@ -75,6 +76,7 @@ mod resizing;
 mod restart_audit;
 pub mod scheduled_crashes;
 mod share_audit;
+mod share_costs;
 pub mod stands;
 pub mod store;
 mod store_audit;

@@ -4,6 +4,7 @@
 use super::World;
 use super::audit::{CLOSED, PATIENCE};
 use super::auditor::{only, require};
+use super::share_costs::batches;
 use crate::failure::Failure;
 use crate::heap::MS;
 use crate::ledger::RecordId;
@@ -13,7 +14,7 @@ use crate::load::committed::all_records;
 use crate::load::share::requests::{self, Acks, Offsets};
 use crate::load::{tables, wire};
 use crate::routing::Destination;
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::metadata::FeatureLevel;
 use sordini_core::seam::ConnId;
 use sordini_wire::batch::Record;
@@ -22,6 +23,7 @@ use sordini_wire::message::alter_share_group_offsets::AlterShareGroupOffsetsResp
 use sordini_wire::message::create_topics::CreateTopicsResponse;
 use sordini_wire::message::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
 use sordini_wire::message::describe_share_group_offsets::DescribeShareGroupOffsetsResponse;
+use sordini_wire::message::fetch::PartitionData;
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use sordini_wire::message::metadata::MetadataResponse;
 use sordini_wire::message::share_fetch::{ShareFetchRequest, ShareFetchResponse};
@@ -58,7 +60,7 @@ impl World {
             let group = self.ledger.share_group(&name);
             let (settings, has_queue) = (group.settings.clone(), group.has_queue);
             if let Some(queue) = settings.queue.as_ref().filter(|_| !has_queue) {
-                let request = (&requests::create_queue(queue), 7);
+                let request = (&requests::create_queue(queue, &settings), 7);
                 self.query(CHECK, request, |r: CreateTopicsResponse| {
                     match only(r.topics)?.error_code {
                         36 => Ok(()),
@@ -188,8 +190,10 @@ impl World {
                 let ack = Ack { verdict: Verdict::Accept, of, sent: asked, confirmed };
                 window.records.entry(offset).or_default().acks.push(ack);
             }
-            for (record, count) in data.as_ref().map_or(Ok(Vec::new()), requests::acquired)? {
-                let delivery = Delivery { count, opened, asked, answered, is_ambiguous: false };
+            let records = data.as_ref().map_or(Ok(Vec::new()), requests::acquired)?;
+            let (together, is_ambiguous) = (records.len(), false);
+            for (record, count) in records {
+                let delivery = Delivery { count, together, opened, asked, answered, is_ambiguous };
                 window.records.entry(record.offset).or_default().deliveries.push(delivery);
                 held.push((record.offset, delivery));
             }
@@ -251,9 +255,10 @@ impl World {
     }
 
     fn read_letters(&mut self, name: &str, queue: String) -> Result<(), Failure> {
-        let Some((_, records)) = self.read_log(&(queue, 0), all_records)? else { return Ok(()) };
-        let mut letters = BTreeMap::new();
-        for (record, _) in records {
+        let Some((_, records)) = self.read_log(&(queue, 0), with_batches)? else { return Ok(()) };
+        let wanted = self.ledger.share_group(name).settings.queue_codec.clone();
+        let (mut letters, mut written) = (BTreeMap::new(), BTreeSet::new());
+        for (record, epoch, codec) in records {
             let header = |key: &str| {
                 let key = format!("__dlq.errors.{key}");
                 let found = record.headers().filter(|header| header.key == key.as_bytes()).last();
@@ -267,9 +272,17 @@ impl World {
             let unnamed =
                 || Failure::new(CHECK, format!("{name} has a malformed letter {record:?}"));
             let copy = record.value.as_deref().and_then(RecordId::of);
-            letters
-                .entry(source().ok_or_else(unnamed)?)
-                .or_insert(Letter { at: record.offset, copy });
+            let source = source().ok_or_else(unnamed)?;
+            if wanted.as_ref().is_some_and(|wanted| !wanted.eq_ignore_ascii_case(&codec)) {
+                let what = format!("{name} has a letter in {codec}, not {wanted:?}: {source:?}");
+                return Err(Failure::new(CHECK, what));
+            }
+            // Another leader of the source makes a new letter; one of the queue has a new epoch.
+            if !written.insert((source.clone(), record.timestamp, epoch)) {
+                let what = format!("{name} has the same letter twice in epoch {epoch}: {source:?}");
+                return Err(Failure::new(CHECK, what));
+            }
+            letters.entry(source).or_insert(Letter { at: record.offset, copy });
         }
         self.ledger.share_group(name).letters = Some(letters);
         Ok(())
@@ -295,6 +308,8 @@ impl World {
         let log = (fork.ledger.share_group(name).settings.topics[0].clone(), 0);
         let Some(id) = fork.topic_id(&log.0)? else { return Ok(()) };
         let Some((before, _)) = fork.read_log(&log, all_records)? else { return Ok(()) };
+        fork.audit_share_backlog(&log.0, id)?;
+        fork.audit_share_assignment(&log.0)?;
         let request = (&requests::alter_offsets(name, &log.0, &[before.start]), 0);
         fork.query(CHECK, request, |r: AlterShareGroupOffsetsResponse| require(r.error_code))?;
         let Some(found) = fork.share_offsets(name)? else { return Ok(()) };
@@ -320,4 +335,18 @@ impl World {
             None => fork.audit_group_records(),
         }
     }
+}
+
+/// Records, each with the leader epoch and the codec of its batch.
+fn with_batches(
+    data: &PartitionData,
+    floor: &mut i64,
+) -> Result<Vec<(Record, i32, String)>, Failure> {
+    let batches = batches(data, &mut 0)?;
+    let with_batch = |(record, _): (Record, bool)| {
+        let batch = &batches[batches.partition_point(|batch| batch.next_offset() <= record.offset)];
+        let codec = format!("{:?}", batch.attributes().codec().unwrap_or_default());
+        (record, batch.header().partition_leader_epoch(), codec)
+    };
+    Ok(all_records(data, floor)?.into_iter().map(with_batch).collect())
 }

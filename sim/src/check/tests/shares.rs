@@ -5,7 +5,7 @@ use crate::ledger::shares::{
 };
 
 fn delivery(count: i16, at: u64) -> Delivery {
-    Delivery { count, opened: at, asked: at, answered: at + 1, is_ambiguous: false }
+    Delivery { count, opened: at, asked: at, answered: at + 1, ..Delivery::default() }
 }
 
 fn progress(start: i64, at: u64) -> Progress {
@@ -58,6 +58,31 @@ fn counts_rise_to_the_limit() {
     assert!(!fails(Release, |group| deliver(group, 2, 30)));
     assert!(fails(Release, |group| deliver(group, 1, 30)));
     assert!(fails(Release, |group| deliver(group, 3, 30)));
+}
+
+#[test]
+fn a_released_record_returns_only_after_its_pause() {
+    let returns_at = |at| {
+        fails(Release, |group| {
+            group.settings.pause_ms = 100;
+            deliver(group, 2, at);
+        })
+    };
+    assert!(returns_at(50 * crate::heap::MS) && !returns_at(101 * crate::heap::MS));
+}
+
+#[test]
+fn an_added_partition_is_owed_from_its_start() {
+    let skips_a_record = |growing: Option<&str>| {
+        fails(Accept, |group| {
+            (group.settings.reset, group.settings.growing) =
+                ("latest".into(), growing.map(Into::into));
+            let added = group.window(([0; 16], 1), "t");
+            added.progress.push(progress(1, 90));
+            added.remains = Some(Remains { deliverable: vec![0], hidden: Vec::new() });
+        })
+    };
+    assert!(skips_a_record(Some("t")) && !skips_a_record(None));
 }
 
 #[test]

@@ -39,6 +39,10 @@ pub fn configure(group: &str, settings: &Settings) -> IncrementalAlterConfigsReq
         ("share.delivery.count.limit", settings.attempts.to_string()),
         ("share.partition.max.record.locks", settings.locks.to_string()),
     ];
+    if settings.pause_ms > 0 {
+        configs.push(("share.redelivery.backoff.ms", settings.pause_ms.to_string()));
+        configs.push(("share.redelivery.backoff.max.ms", settings.pause_ms_max().to_string()));
+    }
     if let Some(queue) = &settings.queue {
         configs.push(("errors.deadletterqueue.topic.name", queue.clone()));
         configs.push(("errors.deadletterqueue.copy.record.enable", settings.copies.to_string()));
@@ -46,14 +50,21 @@ pub fn configure(group: &str, settings: &Settings) -> IncrementalAlterConfigsReq
     wire::set_configs((wire::GROUP_RESOURCE, group), &configs)
 }
 
-/// Creates a dead letter queue that keeps everything.
-pub fn create_queue(name: &str) -> CreateTopicsRequest {
+/// Creates a dead letter queue that keeps everything, with the time at which each letter was made.
+pub fn create_queue(name: &str, settings: &Settings) -> CreateTopicsRequest {
     let mut request = create_topic(name, 1);
-    request.topics[0].configs.push(CreatableTopicConfig {
-        name: Str::of("errors.deadletterqueue.group.enable"),
-        value: Some(Str::of("true")),
-        ..Default::default()
-    });
+    let own = [
+        ("errors.deadletterqueue.group.enable", Some("true".to_owned())),
+        ("message.timestamp.type", Some("CreateTime".to_owned())),
+        ("min.insync.replicas", settings.queue_insync.map(|replicas| replicas.to_string())),
+        ("compression.type", settings.queue_codec.clone()),
+    ];
+    let configs = &mut request.topics[0].configs;
+    for (name, value) in own.into_iter().filter(|(_, value)| value.is_some()) {
+        configs.retain(|config| &*config.name != name);
+        let (name, value) = (Str::of(name), value.map(Str::from));
+        configs.push(CreatableTopicConfig { name, value, ..Default::default() });
+    }
     request
 }
 

@@ -67,7 +67,7 @@ pub struct Sessions {
     /// The percentage of records that it releases.
     releases: u64,
     /// Part of the member ID. A new one shuts out the requests that were given up.
-    generation: u32,
+    pub generation: u32,
     /// Whether such a request may still arrive under the current ID.
     is_ambiguous: bool,
     all: BTreeMap<u32, Session>,
@@ -105,7 +105,7 @@ impl Sessions {
         let verdicts = |all: &Vec<(i64, Verdict, Lock)>| all.iter().map(|a| (a.0, a.1)).collect();
         let mut named: Acks = sent.acks.iter().map(|(key, all)| (*key, verdicts(all))).collect();
         let group_id = Some(self.group.as_str().into());
-        let member_id = Some(format!("member-{}-s{}", ctx.client, self.generation).into());
+        let member_id = Some(format!("member-{}-{}", ctx.client, self.generation).into());
         let share_session_epoch = if call == Call::Close { CLOSES } else { session.epoch };
         let is_renew_ack = call == Call::Renew;
         let version = if is_renew_ack { 2 } else { *ctx.chance.pick(&[1, 2, 2]) };
@@ -159,8 +159,8 @@ impl Sessions {
         Some(ask)
     }
 
-    /// All connections are closed, and with them the sessions.
-    pub fn lost(&mut self, ctx: &mut ClientContext<'_>) {
+    /// All connections are closed, and with them the sessions. `lives` ends the member's own ID.
+    pub fn lost(&mut self, ctx: &mut ClientContext<'_>, lives: u32) {
         if let Some(sent) = self.sent.take() {
             sent.acks.keys().for_each(|key| self.record_acks(ctx, &sent, *key, None));
             self.note_settings(ctx, ctx.wall_ms);
@@ -171,7 +171,7 @@ impl Sessions {
             self.is_ambiguous = true;
         }
         if ctx.chance.odds(3, 4) {
-            (self.generation, self.is_ambiguous) = (self.generation + 1, false);
+            (self.generation, self.is_ambiguous) = (lives.max(self.generation + 1), false);
         }
         self.all.clear();
     }
@@ -220,11 +220,13 @@ impl Sessions {
             }
             let records = requests::acquired(&data)?;
             self.check_records(ctx, &sent, key, &records)?;
-            acquired += records.len();
+            self.check_reduction(ctx, &session, key, &records)?;
+            let together = records.len();
+            acquired += together;
             let (opened, is_ambiguous) = (session.opened, self.is_ambiguous);
             let (asked, answered, group) = (sent.at, ctx.now, ctx.ledger.share_group(&self.group));
             for (Record { offset, .. }, count) in records {
-                let delivery = Delivery { count, opened, asked, answered, is_ambiguous };
+                let delivery = Delivery { count, together, opened, asked, answered, is_ambiguous };
                 let window = group.windows.get_mut(&key).expect("it was fetched");
                 window.records.entry(offset).or_default().deliveries.push(delivery);
                 session.held.insert((key, offset), Lock { delivery, since: asked });
@@ -303,6 +305,41 @@ impl Sessions {
                 let visible = [(*offset, client, number)];
                 ctx.ledger.read_committed(&log, *offset..offset + 1, &visible, ctx.now)?;
             }
+        }
+        Ok(())
+    }
+
+    /// From half of the limit on, each attempt has half the records of the one before, and no
+    /// others. The last has one.
+    fn check_reduction(
+        &self,
+        ctx: &ClientContext<'_>,
+        session: &Session,
+        key: PartitionKey,
+        records: &[(Record, i16)],
+    ) -> Result<(), Failure> {
+        let group = &ctx.ledger.shares.groups[&self.group];
+        let attempts = group.settings.attempts;
+        let is_reduced = |count: i16| count > 2 && 2 * (count - 1) >= attempts;
+        let first = records.iter().find(|(_, count)| is_reduced(*count));
+        let Some((first, count)) = first.filter(|_| !group.met_defaults) else { return Ok(()) };
+        let window = &group.windows[&key];
+        // Only a window that has stayed in memory knows the size of the previous delivery.
+        let before = window.records.get(&first.offset).and_then(|h| h.deliveries.last());
+        let before = before.filter(|before| {
+            (before.count + 1, before.opened) == (*count, session.opened)
+                && !self.is_ambiguous
+                && ctx.ledger.causes.failover_at < before.asked
+                && !group.may_be_reset(&window.topic, (session.opened, ctx.now))
+                && !ctx.ledger.is_share_damaged(&self.group, &window.topic, key.1)
+        });
+        let half = before.map_or(usize::MAX, |before| (before.together / 2).max(1));
+        let most = if *count == attempts { 1 } else { half };
+        if records.len() > most || records.iter().any(|(_, other)| other != count) {
+            let all: Vec<_> =
+                records.iter().map(|(record, count)| (record.offset, count)).collect();
+            let (topic, index) = (&window.topic, key.1);
+            return Err(wrong(format!("{topic}-{index} has not reduced {all:?} after {before:?}")));
         }
         Ok(())
     }
