@@ -88,8 +88,8 @@ pub const FORMATS: &[Format] = &[
         (Part::Section(section::METADATA), 4), (Part::Record(50), 0), (Part::Record(51), 0),
         (Part::Record(52), 0),
     ] },
-    // Written only from feature level 4 on. So far it only has further keys of group configs.
-    Format { released: None, parts: &[] },
+    // Written only from feature level 4 on, as are further keys of group configs.
+    Format { released: None, parts: &[(Part::ShareWindow, 1)] },
 ];
 
 /// Number of the newest format.
