@@ -1,8 +1,9 @@
-//! `sordini cluster recover` on five real nodes.
+//! `sordini cluster recover` on real nodes.
 
 use crate::cluster::client;
 use crate::nodes::{Layout, start_all};
 use crate::process::until;
+use crate::secured_cluster::SecuredCluster;
 use crate::shell::{sordini, text};
 use serde_json::Value;
 
@@ -52,4 +53,23 @@ fn the_most_complete_survivor_continues_and_old_replicas_return_harmlessly() {
         replicas >= 4 && ["without_leader", "incomplete", "moving"].into_iter().all(is_zero)
     });
     assert_eq!(run(&["consume", "t", "--from", "beginning"], ""), "one\ntwo\nthree\n");
+}
+
+#[test]
+fn a_partition_without_a_running_replica_starts_empty_when_its_node_is_confirmed() {
+    let mut cluster = SecuredCluster::found(|_, _| Vec::new());
+    cluster.ok(1, "topic create t --replicas 1", "");
+    cluster.ok(1, "produce t", "one\n");
+    let shown = cluster.ok(1, "topic describe t --json", "");
+    let shown: Value = serde_json::from_str(&shown).expect("JSON");
+    let down = shown["partitions"][0]["replicas"][0].as_u64().expect("a node ID") as usize;
+    cluster.stop(down);
+    let (other, confirmation) = (down % 3 + 1, format!("--stopped {down} --execute"));
+    until("a plan without the node", || {
+        text(&cluster.run(other, "cluster recover", "").stdout).contains(&confirmation)
+    });
+    let said = cluster.ok(other, &format!("cluster recover {confirmation}"), "");
+    assert!(said.contains("t-0 continues at offset 0"), "{said}");
+    cluster.ok(other, "produce t", "two\n");
+    assert_eq!(cluster.ok(other, "consume t", ""), "two\n");
 }
