@@ -28,6 +28,8 @@ const BY_CHECK: &[(&str, &str)] = &[
     ("B25", "never_fatal"),
     ("B26", "legal_answers"),
     ("B31", "nothing_hidden"),
+    ("G14", "groups_converge"),
+    ("G18", "groups_converge"),
     ("S01", "acked_durability"),
     ("S07", "nothing_faulty"),
 ];

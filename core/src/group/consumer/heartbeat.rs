@@ -154,7 +154,7 @@ impl Consumers {
         if changed || differs == Some(true) {
             self.live.channel(&id).expect("a member").announce();
         }
-        let repeats = mutant!(G14, has_missed || arrival.has_reconnected, false);
+        let repeats = mutant!(G14, arrival.has_reconnected, false);
         let tells = request.member_epoch == JOINS
             || is_full
             || changed
