@@ -101,7 +101,8 @@ pub fn streams_member(cluster: &mut Cluster) -> StreamsGroupHeartbeatRequest {
         }
         assert_eq!(response.error_code, 0, "{response:?}");
         (request.member_epoch, request.topology) = (response.member_epoch, None);
-        response.active_tasks.is_some_and(|tasks| !tasks.is_empty())
+        request.active_tasks = response.active_tasks.or(request.active_tasks.take());
+        request.active_tasks.as_ref().is_some_and(|tasks| !tasks.is_empty())
     });
     request
 }

@@ -34,8 +34,8 @@ pub(super) struct Channel {
     /// When the member was read from the log. Which of the connections before then it used last is
     /// unknown.
     loaded: Mono,
-    /// Older ones on which a heartbeat was refused, latest first.
-    refused: [Option<ConnId>; 4],
+    /// Older ones on which a heartbeat was doubted, latest first.
+    doubted: [Option<ConnId>; 4],
     /// How many more revocations may wait; 0 once the member knows its assignment.
     repeats: u8,
 }
@@ -43,6 +43,8 @@ pub(super) struct Channel {
 /// How a heartbeat has arrived.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Arrival {
+    /// Nobody may be waiting for the response, so the member must stay where it is.
+    pub may_be_delayed: bool,
     /// The last response may have been lost.
     pub has_reconnected: bool,
     /// Besides, it had an assignment, and this heartbeat does not say what the member owns. Nothing
@@ -56,34 +58,45 @@ impl Channel {
         Channel { loaded: now, repeats: REPEATS_MAX, ..Channel::default() }
     }
 
-    /// Refuses a heartbeat that may be older than one that was served. `releases` says whether it
-    /// would free a partition or task. A client that does use this connection retries, and only
-    /// such a client sends a second heartbeat on it.
-    pub fn check(&mut self, connection: Connection, releases: bool) -> Result<(), Refused> {
+    /// Whether a heartbeat may be older than one that was served. `releases` says whether it would
+    /// free a partition or task. Only a client that still uses a connection sends a second heartbeat
+    /// on it, so each connection is doubted once.
+    fn doubts(&mut self, connection: Connection, releases: bool) -> bool {
         // Connections that were accepted in one turn have no order.
         let is_superseded =
             self.newest.is_some_and(|n| n.id != connection.id && n.accepted >= connection.accepted);
         let is_old =
             mutant!(G13, is_superseded, false) || releases && connection.accepted < self.loaded;
         let id = Some(connection.id);
-        if !is_old || id == self.last || self.refused.contains(&id) {
-            return Ok(());
+        if !is_old || id == self.last || self.doubted.contains(&id) {
+            return false;
         }
-        self.refused.rotate_right(1);
-        self.refused[0] = id;
+        self.doubted.rotate_right(1);
+        self.doubted[0] = id;
+        true
+    }
+
+    /// Refuses such a heartbeat, which a live client then retries.
+    pub fn check(&mut self, connection: Connection, releases: bool) -> Result<(), Refused> {
         let why = "The heartbeat came on an old connection, so it may be outdated. Send it again.";
-        Err(Refused::new(Refusal::NotAvailable, why.into()))
+        match self.doubts(connection, releases) {
+            true => Err(Refused::new(Refusal::NotAvailable, why.into())),
+            false => Ok(()),
+        }
     }
 
     /// A heartbeat is served. `reports` says whether it has what the member owns.
     pub fn arrive(&mut self, connection: Connection, reports: bool) -> Arrival {
+        if self.doubts(connection, false) {
+            return Arrival { may_be_delayed: true, has_reconnected: true, may_lack_grant: false };
+        }
         let has_reconnected = self.last.replace(connection.id) != Some(connection.id);
         if self.newest.is_none_or(|newest| newest.accepted < connection.accepted) {
             self.newest = Some(connection);
         }
         let may_lack_grant = has_reconnected && !reports && self.repeats > 0;
         self.repeats = if may_lack_grant { self.repeats - 1 } else { 0 };
-        Arrival { has_reconnected, may_lack_grant }
+        Arrival { may_be_delayed: false, has_reconnected, may_lack_grant }
     }
 
     /// The response has an assignment that the member does not know yet.

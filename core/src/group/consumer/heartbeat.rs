@@ -100,7 +100,8 @@ impl Groups {
 }
 
 impl Consumers {
-    /// Refuses a heartbeat that may have been delayed beyond a later one.
+    /// Refuses a heartbeat that may have been delayed beyond a later one, unless it changes nothing.
+    /// A leave is always served, since clients do not retry it.
     fn check_connection(
         &mut self,
         draft: &Draft<'_, '_>,
@@ -111,7 +112,10 @@ impl Consumers {
         let held = draft.saved.consumer.held(&request.member_id);
         let owned = request.topic_partitions.as_deref().filter(|_| request.member_epoch >= JOINS);
         let keeps = |owned| reconcile::reads_all(owned, &[&held.assigned, &held.revoking]);
-        channel.check(client.connection, !owned.is_none_or(keeps))
+        let (releases, epoch) = (!owned.is_none_or(keeps), request.member_epoch);
+        let known = draft.saved.consumer.members.get(&request.member_id);
+        let updates = epoch == JOINS || epoch > JOINS && said(known, client, request).is_some();
+        if releases || updates { channel.check(client.connection, releases) } else { Ok(()) }
     }
 
     fn beat(
@@ -134,6 +138,7 @@ impl Consumers {
         let revokes = |next: &Held| next.progress == Progress::Revoking;
         let waits = |next: &Held| arrival.may_lack_grant && revokes(next);
         let next = match has_missed {
+            _ if arrival.may_be_delayed => None,
             true => mutant!(G11, None, reconcile::next(saved, &id, None).filter(revokes)),
             false => reconcile::next(saved, &id, owned).filter(|next| !waits(next)),
         };

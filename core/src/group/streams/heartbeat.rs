@@ -234,7 +234,7 @@ fn new_topology(saved: &Saved, request: &Request) -> Result<Option<Stored<Topolo
 }
 
 impl StreamsGroup {
-    /// Refuses a heartbeat that may have been delayed beyond a later one.
+    /// Refuses a heartbeat that may have been delayed beyond a later one, if it joins or frees a task.
     fn check_connection(
         &mut self,
         saved: &Saved,
@@ -246,7 +246,8 @@ impl StreamsGroup {
         let releases = owned.zip(saved.current.get(&request.member_id));
         let releases = releases
             .is_some_and(|(owned, current)| !reconcile::covers(&owned, &reconcile::held(current)));
-        channel.check(connection, releases)
+        let matters = releases || request.member_epoch == JOINS;
+        if matters { channel.check(connection, releases) } else { Ok(()) }
     }
 
     fn beat(
@@ -315,6 +316,7 @@ impl StreamsGroup {
         let revokes = |next: &Current| next.state == reconcile::REVOKING;
         let waits = |next: &Current| arrival.may_lack_grant && revokes(next);
         let next = match has_missed {
+            _ if arrival.may_be_delayed => None,
             true => mutant!(G12, None, reconcile::next(saved, id, None).filter(revokes)),
             false => reconcile::next(saved, id, owned.as_ref()).filter(|next| !waits(next)),
         };

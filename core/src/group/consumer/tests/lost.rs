@@ -105,16 +105,17 @@ fn a_delayed_heartbeat_frees_nothing() {
 }
 
 #[test]
-fn a_client_that_returns_to_an_older_connection_is_refused_once() {
+fn a_client_that_returns_to_an_older_connection_moves_on_with_its_second_heartbeat() {
     let rig = &mut rig();
     let mut one = consumer("one");
     one.joins(rig, &["orders"]).unwrap();
     let mut older = one.clone();
     one.reconnects(rig);
     one.beats(rig).unwrap();
-    assert_eq!(older.beats(rig), Err(Refusal::NotAvailable));
-    for _ in 0..2 {
-        assert!(older.beats(rig).is_ok() && one.beats(rig).is_ok());
+    consumer("two").joins(rig, &["orders"]).unwrap();
+    for count in [4, 2] {
+        older.beats(rig).unwrap();
+        assert_eq!(older.count(), count);
     }
 }
 
