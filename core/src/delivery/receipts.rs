@@ -51,7 +51,7 @@ impl Receipts {
                 return is_met.then(Needs::none);
             }
         }
-        let is_open = takes_letters(replicas, log, batch.len());
+        let is_open = takes_letters(replicas, cx, log, batch.len());
         let batch =
             Batch::parse(batch).ok().filter(|batch| is_open && batch.check_crc().is_ok())?;
         let needs = replicas.append_own(cx.local, cx.turn.now, log, batch);
@@ -67,11 +67,11 @@ impl Receipts {
 }
 
 /// Whether a producer with `acks=all` could write so many bytes to this queue now.
-fn takes_letters(replicas: &Replicas, log: LogId, bytes: usize) -> bool {
-    let has_isr = |wanted| mutant!(Q10, replicas.leaders.isr_len(log) >= wanted, true);
+fn takes_letters(replicas: &Replicas, cx: &Context<'_, '_>, log: LogId, bytes: usize) -> bool {
     replicas.partitions.leads(log)
         && replicas.partition(log).config.is_dead_letter_queue
-        && replicas.partition(log).copies_wanted().is_none_or(has_isr)
+        && mutant!(Q10, !replicas.is_below_min_isr(cx.local, cx.peers, log), true)
+        && (!cx.local.is_clustered() || replicas.has_space(cx.peers, log))
         && !replicas.transfers.has(log)
         && replicas.storage().room() == Room::Free
         && bytes <= replicas.storage().batch_bytes_max()
