@@ -16,7 +16,7 @@
 
 mod by_topic;
 pub mod channel;
-mod classic;
+pub mod classic;
 mod conns;
 pub mod consumer;
 pub mod describe;
