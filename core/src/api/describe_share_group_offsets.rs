@@ -52,9 +52,9 @@ pub fn handle(
                 let all = windows.values().flat_map(|topic| topic.values().flatten());
                 let logs: Vec<LogId> = all.map(|(log, _)| *log).collect();
                 let since = ctx.request.held_since.unwrap_or(ctx.now.mono);
-                let (Lent { deliveries, replicas, .. }, mut cx) = node.lend(ctx);
+                let (Lent { deliveries, replicas, .. }, cx) = node.lend(ctx);
                 let (known, waits) =
-                    deliveries.statuses(replicas, &mut cx, (&asked.group_id, since), &logs);
+                    deliveries.statuses(replicas, &cx, (&asked.group_id, since), &logs);
                 is_waiting |= waits;
                 group.topics = topics(node, ctx, asked.topics.is_some(), windows, |log, window| {
                     partition(window, known.get(&log), wants_more)

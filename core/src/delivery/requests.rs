@@ -75,7 +75,7 @@ pub(super) struct Pending {
 
 /// The log of a partition that this node leads, and the leader epoch.
 pub(super) fn led_log(replicas: &Replicas, key: PartitionKey) -> Result<(LogId, Epoch), Failure> {
-    let (replicas, id) = (&*replicas, key.0.into());
+    let id = key.0.into();
     match replicas.metadata.log_of(&TopicRef::Id(id), key.1) {
         Some(log) => {
             let epoch = replicas.partitions.get(&log).and_then(|partition| partition.leads());
