@@ -4,7 +4,7 @@ use crate::backup::System;
 use crate::output::{count, print};
 use anyhow::Result;
 use clap::Args;
-use sordini_backup::export::{self, SHARE_SCRIPT};
+use sordini_backup::export::{self, SCRIPT};
 use std::path::PathBuf;
 
 /// `sordini export-groups`
@@ -24,14 +24,12 @@ pub fn run(args: &ExportArgs) -> Result<()> {
     let report = export::groups(&System::default(), &args.dirs, &args.output)?;
     let (groups, offsets) =
         (count(report.groups as u64, "group"), count(report.offsets as u64, "offset"));
-    let mut text = format!("exported {groups} with {offsets} to {}\n", args.output.display());
-    if report.share_offsets > 0 {
-        text += &format!(
-            "Share groups have {} more. Set them before their members start, or they skip their \
-             backlog:\n  sh {} --broker KAFKA\n",
-            report.share_offsets,
-            args.output.join(SHARE_SCRIPT).display()
-        );
-    }
+    let text = format!(
+        "exported {groups} with {offsets} to {}\nOnce Kafka runs, and before clients connect, run \
+         this. Otherwise new producers can lose records, and share groups skip their backlog:\n  \
+         sh {} --broker KAFKA\n",
+        args.output.display(),
+        args.output.join(SCRIPT).display()
+    );
     Ok(print(&text)?)
 }

@@ -28,11 +28,12 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-/// The script that gives share groups their start offsets. Kafka keeps those in another topic.
-pub const SHARE_SCRIPT: &str = "reset-share-groups.sh";
+/// The script that gives the running Kafka what its logs cannot: the next producer ID, and the
+/// start offsets of share groups.
+pub const SCRIPT: &str = "finish.sh";
 const SCRIPT_HEAD: &str = "\
 #!/bin/sh
-# Sets the start offsets of share groups. Arguments such as --broker go to `sordini group reset`.
+# Run this before clients connect to Kafka. Arguments such as --broker go to each command.
 set -e
 ";
 /// A batch is closed at this size, far below Kafka's default limit.
@@ -46,16 +47,18 @@ pub struct Report {
     pub groups: usize,
     /// Committed offsets.
     pub offsets: usize,
-    /// Start offsets in [`SHARE_SCRIPT`].
+    /// Start offsets in [`SCRIPT`].
     pub share_offsets: usize,
 }
 
 /// Creates `target`, with a directory for each partition of `__consumer_offsets`, and
-/// [`SHARE_SCRIPT`]. `dirs` are only read.
+/// [`SCRIPT`]. `dirs` are only read.
 pub fn groups(host: &dyn Host, dirs: &[PathBuf], target: &Path) -> Result<Report> {
     let (disk, nodes) = (host.disk(), stopped_nodes(host, dirs)?);
     let (metadata, mut report) = (&nodes.metadata, Report::default());
     let (mut segments, mut script) = (Vec::new(), SCRIPT_HEAD.to_owned());
+    let next_id = metadata.producer_id_next();
+    script += &format!("sordini cluster skip-producer-ids {next_id} \"$@\"\n");
     let topic = metadata.topic(OFFSETS_TOPIC);
     for key in topic.iter().flat_map(|t| (0..t.partitions.len() as u32).map(|n| (t.id, n))) {
         let name = format!("{OFFSETS_TOPIC}-{}", key.1);
@@ -76,7 +79,7 @@ pub fn groups(host: &dyn Host, dirs: &[PathBuf], target: &Path) -> Result<Report
         disk.write_synced(&dir.join(format!("{:020}.log", 0)), &segment)?;
         disk.sync(&dir)?;
     }
-    disk.write_synced(&target.join(SHARE_SCRIPT), script.as_bytes())?;
+    disk.write_synced(&target.join(SCRIPT), script.as_bytes())?;
     disk.sync(target)?;
     Ok(report)
 }
@@ -141,18 +144,20 @@ impl Partition {
         segment.bytes
     }
 
-    /// A command for each window that has a start offset.
+    /// A command for each partition in which a share group has a start offset.
     fn share_resets(&self, metadata: &Metadata, report: &mut Report) -> String {
         let mut lines = String::new();
         for (id, saved) in self.groups.saved() {
-            for ((topic, partition), window) in &saved.share.windows {
-                let topic = metadata.topic_by_id((*topic).into());
-                let Some(topic) = topic.filter(|_| window.start_offset >= 0) else { continue };
+            let stored =
+                saved.share.windows.iter().map(|(key, window)| (*key, window.start_offset));
+            let added = saved.share.added_partitions(metadata).map(|key| (key, 0));
+            for ((topic, partition), start) in stored.chain(added) {
+                let topic = metadata.topic_by_id(topic.into());
+                let Some(topic) = topic.filter(|_| start >= 0) else { continue };
                 lines += &format!(
-                    "sordini group reset --share --topic={}:{partition} --to={} --execute \"$@\" \
+                    "sordini group reset --share --topic={}:{partition} --to={start} --execute \"$@\" \
                      -- '{}'\n",
                     topic.name,
-                    window.start_offset,
                     id.replace('\'', r"'\''")
                 );
                 report.share_offsets += 1;

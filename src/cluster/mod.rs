@@ -2,6 +2,7 @@
 
 mod check;
 mod features;
+mod producer_ids;
 mod recover;
 pub mod resize;
 mod status;
@@ -39,6 +40,9 @@ enum ClusterCommand {
     /// Let a new host join a cluster that uses mTLS between its nodes
     #[command(after_help = resize::ALLOW_EXAMPLES)]
     Allow(resize::AllowArgs),
+    /// Make a Kafka that was given Sordini's logs skip the producer IDs in them
+    #[command(after_help = producer_ids::EXAMPLES)]
+    SkipProducerIds(producer_ids::SkipArgs),
 }
 
 /// Runs the command.
@@ -51,5 +55,6 @@ pub fn run(args: &ClusterArgs) -> Result<()> {
         Some(ClusterCommand::Rebalance(args)) => resize::rebalance(args),
         Some(ClusterCommand::Decommission(args)) => resize::decommission(args),
         Some(ClusterCommand::Allow(args)) => resize::allow(args),
+        Some(ClusterCommand::SkipProducerIds(args)) => producer_ids::run(args),
     }
 }

@@ -60,10 +60,30 @@ fn exported_groups_load_although_their_log_does_not() {
         let committed = ["classic-1", "consumer-2", "app", "ledger"].map(|g| offset(g, false));
         assert_eq!(committed, [8, 10, 1, 22].map(Some), "{name}");
         assert_eq!(offset("ledger", true), Some(49), "{name} has an open transaction");
-        let script = std::fs::read_to_string(output.join("reset-share-groups.sh")).expect("text");
+        let script = std::fs::read_to_string(output.join("finish.sh")).expect("text");
         assert!(script.contains("--topic=jobs:0 --to=4 --execute \"$@\" -- 'workers'"), "{script}");
+        let next_id = script.split("skip-producer-ids ").nth(1).and_then(|s| s.split(' ').next());
+        assert!(next_id.is_some_and(|id| id.parse::<i64>().is_ok_and(|id| id >= 1000)), "{script}");
 
         let again = sordini(&args, &output);
         assert!(String::from_utf8_lossy(&again.stderr).contains("choose a new directory"));
     }
+}
+
+#[test]
+fn the_script_has_added_partitions_and_its_first_command_skips_producer_ids() {
+    let scratch = crate::shell::scratch();
+    let (data, output) = (scratch.path().join("data"), scratch.path().join("groups"));
+    let shell = crate::shell::Shell::new(&data);
+    shell.ok("topic create jobs --partitions 1");
+    shell.ok("group reset --share workers --topic jobs --to 0 --execute");
+    shell.ok("topic alter jobs --partitions 2");
+    shell.ok("cluster skip-producer-ids 2500");
+    shell.broker.stop();
+
+    let out = sordini(&["export-groups", &data.display().to_string(), "-o"], &output);
+    assert!(out.status.success(), "{out:?}");
+    let script = std::fs::read_to_string(output.join("finish.sh")).expect("text");
+    assert!(script.contains("skip-producer-ids 3000 "), "{script}");
+    assert!(script.contains("--topic=jobs:1 --to=0 "), "{script}");
 }

@@ -211,6 +211,9 @@ def move(program: Path, writer: Path, kafka: Kafka, work: Path, exports: bool) -
     sordini.program = str(program)
     with running(program, sordini) as client:
         assert client.position("consumer-empty") == POSITION
+        # After the restart, these get the IDs that Kafka would issue next.
+        for n in range(3):
+            client.run("produce jobs", stdin=f"old{n}\n")
     groups = work / "groups"
     if exports:
         subprocess.run([program, "export-groups", sordini.data, "--output", groups], check=True)
@@ -222,7 +225,7 @@ def move(program: Path, writer: Path, kafka: Kafka, work: Path, exports: bool) -
         found = client.groups()
         assert found == survivors, f"Kafka has {found}, expected {survivors}"
         if exports:
-            script = ["sh", groups / "reset-share-groups.sh", "--broker", kafka.address]
+            script = ["sh", groups / "finish.sh", "--broker", kafka.address]
             path = f"{program.parent}:{os.environ['PATH']}"
             subprocess.run(script, env=os.environ | {"PATH": path}, check=True, capture_output=True)
         for group, kind in survivors.items():
@@ -231,6 +234,9 @@ def move(program: Path, writer: Path, kafka: Kafka, work: Path, exports: bool) -
         if exports:
             assert client.run("consume jobs --share share-active --count 2") == "3\n4\n"
             assert java_consumer(kafka, "consumer-active") == f"{POSITION}\n"
+            for n in range(3):
+                client.run("produce jobs", stdin=f"new{n}\n")
+            assert client.run("consume jobs").split()[-3:] == ["new0", "new1", "new2"]
             client.heartbeat_as("streams", "streams-active", 0)
             client.heartbeat_as("classic", "classic-active", 0)
     print(f"Kafka has the {len(survivors)} groups of {work.name}", flush=True)

@@ -91,18 +91,24 @@ fn select(saved: &Saved, metadata: &Metadata, asked: &RequestGroup) -> Windows {
     for topic in asked.topics.iter().flatten() {
         wanted.entry(topic.topic_name.clone()).or_default().extend(&topic.partitions);
     }
+    let added: BTreeSet<_> = saved.added_partitions(metadata).collect();
     if asked.topics.is_none() {
         for topic in saved.subscribed().into_iter().filter_map(|name| metadata.topic(name)) {
             wanted.insert((&*topic.name).into(), (0..topic.partitions.len() as i32).collect());
         }
-        for ((topic, index), _) in saved.windows.iter().filter(|(_, w)| w.start_offset >= 0) {
+        let started = saved.windows.iter().filter(|(_, window)| window.start_offset >= 0);
+        for (topic, index) in started.map(|(key, _)| key).chain(added.iter()) {
             let Some(topic) = metadata.topic_by_id((*topic).into()) else { continue };
             wanted.entry((&*topic.name).into()).or_default().insert(*index);
         }
     }
     let window = |name: &Str, index: i32| {
         let topic = metadata.topic(name)?;
-        let window = stored::decode(saved.windows.get(&(topic.id.into(), index))?)?;
+        let key = (topic.id.into(), index);
+        let window = match added.contains(&key) {
+            true => Window::new(0, []),
+            false => stored::decode(saved.windows.get(&key)?)?,
+        };
         Some((topic.partition(index)?.log, window))
     };
     let topic = |(name, indexes): (Str, BTreeSet<i32>)| {

@@ -8,12 +8,14 @@
 //! topic brings one without a position for the last partition.
 
 use super::saved::Change;
+use super::saved::Saved;
 use super::{ShareGroup, put};
 use crate::group::consumer::Refused;
 use crate::group::saved::ENTRY_BYTES;
 use crate::group::stored::Stored;
 use crate::group::timers::Timer;
 use crate::group::{Draft, Groups, Members, Refusal, Turn, rules};
+use crate::metadata::Metadata;
 use crate::share::messages::{PartitionKey, StateError, WindowKey};
 use crate::share::stored::has_dead_letters;
 use rand_core::Rng;
@@ -184,6 +186,23 @@ fn empty_group<'a>(
             Err(Refused::new(Refusal::NotEmpty, "The group is not empty.".into()))
         }
         group => Ok(group),
+    }
+}
+
+impl Saved {
+    /// The partitions that were added to the group's topics, and have no window yet. They start at
+    /// offset 0.
+    pub fn added_partitions<'a>(
+        &'a self,
+        metadata: &'a Metadata,
+    ) -> impl Iterator<Item = PartitionKey> + 'a {
+        let is_last = |(id, index): &&PartitionKey| {
+            self.windows.range((*id, *index)..=(*id, i32::MAX)).nth(1).is_none()
+        };
+        self.windows.keys().filter(is_last).flat_map(|&(id, last)| {
+            let count = metadata.topic_by_id(id.into()).map_or(0, |topic| topic.partitions.len());
+            (last + 1..count as i32).map(move |index| (id, index))
+        })
     }
 }
 

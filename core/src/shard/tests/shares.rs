@@ -113,6 +113,11 @@ fn write(rig: &mut Rig, (partition, codec): (i32, Codec), count: usize, value: &
 
 /// The start offset and the lag.
 fn position(rig: &mut Rig) -> (i64, i64) {
+    positions(rig)[0]
+}
+
+/// The same for each partition.
+fn positions(rig: &mut Rig) -> Vec<(i64, i64)> {
     let group = DescribeShareGroupOffsetsRequestGroup {
         group_id: GROUP.into(),
         topics: None,
@@ -120,8 +125,7 @@ fn position(rig: &mut Rig) -> (i64, i64) {
     };
     let request = DescribeShareGroupOffsetsRequest { groups: vec![group], ..Default::default() };
     let response: DescribeShareGroupOffsetsResponse = rig.ask(&request, 1);
-    let partition = &response.groups[0].topics[0].partitions[0];
-    (partition.start_offset, partition.lag)
+    response.groups[0].topics[0].partitions.iter().map(|p| (p.start_offset, p.lag)).collect()
 }
 
 /// A member with a connection of its own.
@@ -358,6 +362,7 @@ fn only_a_partition_that_is_added_to_a_known_topic_starts_at_its_first_record() 
     assert_eq!(heartbeat(rig, -1).error_code, 0);
     grow(rig, 5);
     (1..5).for_each(|partition| write(rig, (partition, Codec::None), 2, b"job"));
+    assert_eq!(positions(rig).last(), Some(&(0, 2)), "its lag is shown before its first fetch");
     assert_eq!(heartbeat(rig, 0).error_code, 0);
     let firsts = [4, 3, 2, 1].map(|partition| {
         Member { partition, ..Member::new(rig, 10 + partition as u64) }.fetch(rig, 10)
