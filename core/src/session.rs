@@ -29,9 +29,11 @@ const EXPECT_BYTES_MIN: u32 = 8 * 1024;
 /// that wait for him.
 const STRANGER_BYTES_MAX: u32 = 64 * 1024;
 
+const PRODUCE: i16 = 0;
+
 /// Produce, OffsetCommit and Heartbeat. They take effect in order on arrival and then only wait for
 /// a quorum, so consecutive requests of one of these APIs can share it.
-const OVERLAPPING: [i16; 3] = [0, 8, 12];
+const OVERLAPPING: [i16; 3] = [PRODUCE, 8, 12];
 
 /// How much is read ahead of a request that waits, so that a close is noticed meanwhile.
 const READ_AHEAD_BYTES: usize = 64 * 1024;
@@ -76,6 +78,8 @@ pub struct Session {
     pub principal: Principal,
     /// How far it is with saying so.
     pub entry: Entry,
+    /// Whether its principal had a stored SCRAM credential at its login.
+    pub(crate) was_stored_user: bool,
     /// What it has called itself last.
     pub client_id: Str,
     /// Nothing more is taken before that time: it has asked for too much.
@@ -122,6 +126,7 @@ impl Session {
             peer,
             principal: Principal::default(),
             entry: Entry::default(),
+            was_stored_user: false,
             client_id: Str::EMPTY,
             held_until: None,
             has_waited: false,
@@ -237,7 +242,7 @@ impl Session {
     ) -> Result<Option<(RequestId, Bytes)>, String> {
         if self.closing
             || self.held_until.is_some()
-            || self.slots.len() >= limits.requests_in_flight_max
+            || self.slots.len() >= limits.requests_in_flight_max && !self.is_abandoned
             || self.is_owed_enough(limits)
             || matches!(self.entry.stage, Stage::Refused)
         {
@@ -354,9 +359,15 @@ impl Session {
             || self.held_until.is_some()
             || self.is_owed_enough(limits)
             || matches!(self.entry.stage, Stage::Refused)
-            || self.splitter.held() + self.splitter.wanted() > READ_AHEAD_BYTES
-                && self.splitter.next_key().is_some()
-                && self.waits_for_earlier()
+            || self.has_read_ahead()
+    }
+
+    /// Whether enough has arrived behind a request that waits. A producer with `acks=0` may close
+    /// at any time, so that must not be noticed before its batches have had their turn.
+    fn has_read_ahead(&self) -> bool {
+        let is_long = || self.splitter.held() + self.splitter.wanted() > READ_AHEAD_BYTES;
+        self.waits_for_earlier()
+            && self.splitter.next_key().is_some_and(|key| key == PRODUCE || is_long())
     }
 
     /// The ID, API key and length of the request that is held or incomplete, unless the session
@@ -398,7 +409,7 @@ impl Session {
 
     /// What must hold between any two events.
     pub fn invariants(&self, limits: &Limits) {
-        assert!(self.slots.len() <= limits.requests_in_flight_max);
+        assert!(self.slots.len() <= limits.requests_in_flight_max || self.is_abandoned);
         assert!(!self.slots.front().is_some_and(Asked::is_done));
     }
 }

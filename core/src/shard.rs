@@ -199,6 +199,7 @@ impl Shard {
                 has_waited: session.has_waited,
                 port: session.peer.port(),
                 has_delegation_token: session.entry.has_delegation_token,
+                was_stored_user: session.was_stored_user,
                 ..RequestContext::default()
             };
             let mut ctx = TurnContext { request: request_context, ..context(now, out) };

@@ -54,7 +54,11 @@ pub fn handle(
     let may_create = || {
         node.rights(ctx).may_for(&owner, Operation::CreateTokens, Kind::User, &owner.to_string())
     };
+    // A token would outlast the connection that a deleted user still has.
+    let is_deleted =
+        ctx.request.was_stored_user && !node.metadata().users().contains_key(&*requester.name);
     let checked = tokens::check_client(node, ctx).and_then(|()| match () {
+        () if is_deleted => Err(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED),
         () if owner != requester && !may_create() => {
             Err(ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED)
         }

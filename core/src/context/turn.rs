@@ -38,6 +38,8 @@ pub struct RequestContext {
     pub port: u16,
     /// Whether the client has logged in with a delegation token.
     pub has_delegation_token: bool,
+    /// Whether its principal had a stored SCRAM credential at its login.
+    pub(crate) was_stored_user: bool,
     /// The operations that its API may check.
     pub asks: Asks,
     /// What its ACL checks have denied.

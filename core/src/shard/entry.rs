@@ -160,6 +160,8 @@ impl Shard {
                 let shortest_ms = left_ms.into_iter().chain(reauth_ms).min();
                 let until = shortest_ms.map(|ms| now.mono.after_ms(ms));
                 lifetime_ms = shortest_ms.unwrap_or(0);
+                session.was_stored_user =
+                    self.node.metadata().users().contains_key(&*principal.name);
                 session.let_in(principal, Proof { mechanism, until }, self.node.limits());
                 session.entry.has_delegation_token = is_delegated;
             }

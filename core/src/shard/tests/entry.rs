@@ -155,7 +155,7 @@ fn a_stranger_may_send_little_and_is_owed_little() {
 
 #[test]
 fn users_of_the_metadata_log_are_known_until_they_are_removed() {
-    let mut rig = asking(&[]);
+    let mut rig = asking(&[("delegation.token.secret.key", "key")]);
     assert_eq!(prove(&mut rig, "alice", "wonder"), Some(0));
     let salted_password = Hash::Sha256.salted("builder", b"salt", ITERATIONS_MIN).into();
     let upsertion = ScramCredentialUpsertion {
@@ -175,12 +175,18 @@ fn users_of_the_metadata_log_are_known_until_they_are_removed() {
     rig.turn(Event::Closed { conn: CONN, why: crate::seam::CloseReason::Peer });
     rig.turn(opened(CONN));
     assert_eq!(prove(&mut rig, "bob", "builder"), Some(0));
+    let create_token = |rig: &mut Rig| {
+        let request = CreateDelegationTokenRequest::default();
+        rig.ask::<_, CreateDelegationTokenResponse>(&request, 3).error_code
+    };
+    assert_eq!(create_token(&mut rig), 0);
     let deletion =
         ScramCredentialDeletion { name: "bob".into(), mechanism: 1, ..Default::default() };
     let request =
         AlterUserScramCredentialsRequest { deletions: vec![deletion], ..Default::default() };
     let answer: AlterUserScramCredentialsResponse = rig.ask(&request, 0);
     assert_eq!(answer.results[0].error_code, 0);
+    assert_eq!(create_token(&mut rig), 64, "a deleted user must not regain access");
     rig.turn(Event::Closed { conn: CONN, why: crate::seam::CloseReason::Peer });
     rig.turn(opened(CONN));
     assert_eq!(prove(&mut rig, "bob", "builder"), None);

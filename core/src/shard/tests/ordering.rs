@@ -115,23 +115,28 @@ fn pipelined_batches_are_appended_before_the_first_is_synced() {
 }
 
 #[test]
-fn reading_stops_when_many_bytes_wait_behind_a_request() {
-    let mut rig = rig(&[]);
-    let large = frame(&produce("t", batch(Codec::None, 0, &[7; 100_000])), PRODUCE);
-    rig.turn(bytes(&[&frame(&fetch("t", 0), FETCH), &large]));
-    assert_eq!((rig.answers.len(), &rig.unread[..]), (0, &[CONN][..]));
-    rig.wait(500);
-    assert_eq!((rig.answers.len(), &rig.unread[..]), (2, &[][..]));
+fn reading_stops_when_a_batch_or_many_bytes_wait_behind_a_request() {
+    let (batch, lookup) = (frame(&record(0), PRODUCE), frame(&end_offset(), 7));
+    for behind in [vec![&batch], vec![&lookup; 2000]] {
+        let mut rig = rig(&[]);
+        rig.turn(bytes(&[&frame(&fetch("t", 0), FETCH)]));
+        rig.turn(bytes(&behind));
+        assert_eq!((rig.answers.len(), &rig.unread[..]), (0, &[CONN][..]));
+        rig.wait(500);
+        assert_eq!((rig.answers.len(), &rig.unread[..]), (1 + behind.len(), &[][..]));
+    }
 }
 
 #[test]
 fn requests_that_arrived_before_a_close_take_effect() {
     let mut rig = rig(&[]);
-    let silent = frame(&ProduceRequest { acks: 0, ..record(0) }, PRODUCE);
-    rig.turn(bytes(&[&frame(&fetch("t", 0), FETCH), &silent]));
+    rig.send(&fetch("t", 0), FETCH);
+    for sequence in 0..200 {
+        rig.send(&ProduceRequest { acks: 0, ..record(sequence) }, PRODUCE);
+    }
     rig.turn(Event::Closed { conn: CONN, why: CloseReason::Peer });
     assert!(rig.answers.is_empty());
     rig.turn(opened(CONN));
     rig.send(&end_offset(), 7);
-    assert_eq!(listed(&mut rig), 1);
+    assert_eq!(listed(&mut rig), 200);
 }
