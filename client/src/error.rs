@@ -87,7 +87,7 @@ fn remedy(code: ErrorCode, is_explained: bool) -> Option<&'static str> {
         }
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => "`sordini topic list` shows the existing topics",
         ErrorCode::TOPIC_ALREADY_EXISTS => "use another name, or --if-not-exists",
-        ErrorCode::INVALID_CONFIG => "`sordini topic describe NAME` shows the configs of a topic",
+        ErrorCode::INVALID_CONFIG => "docs/config-reference.md lists the keys and their values",
         ErrorCode::MESSAGE_TOO_LARGE => "send smaller records, or raise that limit",
         ErrorCode::OFFSET_OUT_OF_RANGE => "`sordini topic describe NAME` shows the valid offsets",
         ErrorCode::NOT_ENOUGH_REPLICAS => {

@@ -183,7 +183,7 @@ fn elect(
         led(admin, &admin.partitions.brokers(admin.listener), partition);
     let preferred = replicas[0];
     match (wanted, leader) {
-        (UNCLEAN, -1) => check_unclean(admin, partition, stopped),
+        (UNCLEAN, -1) => check_unclean(admin, name, index, partition, stopped),
         (UNCLEAN, _) => refused(ErrorCode::ELECTION_NOT_NEEDED),
         _ if leader == preferred => refused(ErrorCode::ELECTION_NOT_NEEDED),
         _ if leader < 0 || !isr.contains(&preferred) => {
@@ -200,6 +200,8 @@ fn elect(
 /// Whether a partition without a leader may get one at the cost of records.
 fn check_unclean(
     admin: &Admin<'_>,
+    name: &str,
+    index: i32,
     partition: &Partition,
     stopped: Option<&BTreeSet<NodeId>>,
 ) -> Result<(), Refusal> {
@@ -227,7 +229,7 @@ fn check_unclean(
         };
         return Err(unavailable(format!(
             "No replica is running. {start}, or give up all records of the partition with \
-             `sordini cluster recover{flag} --execute`"
+             `sordini cluster recover --topic={name} --partition {index}{flag} --execute`"
         )));
     }
     Ok(())

@@ -298,6 +298,11 @@ fn load(sections: &[Section]) -> Result<BTreeMap<LogId, Saved>, String> {
 
 /// Why the node will not start, and what to do.
 pub(super) fn refused(what: &dyn std::fmt::Display) -> String {
+    let what = what.to_string();
+    if what.contains("by a newer sordini") {
+        // The directory is intact, so nobody should be advised to replace it.
+        return format!("{what}. No topic was changed");
+    }
     format!(
         "the data directory cannot be trusted: {what}. No topic was changed. Keep a copy, run \
          `sordini check` on it, and restore it or start with an empty one"
