@@ -14,6 +14,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use sordini_log::StorageConfig;
 use sordini_wire::message::alter_user_scram_credentials::*;
 use sordini_wire::message::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use sordini_wire::message::create_delegation_token::*;
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use sordini_wire::message::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use sordini_wire::message::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
