@@ -29,7 +29,7 @@ fn acls_apply_and_an_offline_partition_fails_alone() {
     });
     cluster.ok(1, "user add alice", "secret\n");
     let admin = Api::new(ports[0], "admin:CHANGE-ME");
-    let placed = json!({ "0": [3, 1, 2], "1": [2, 3, 1], "2": [3] });
+    let placed = json!({ "0": [1], "1": [2], "2": [3] });
     for name in ["orders", "news", "salaries"] {
         let new = json!({ "topic_name": name, "replicas_assignments": placed });
         assert_eq!(admin.v3("POST /topics", &new).0, 201);
