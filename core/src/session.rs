@@ -31,9 +31,9 @@ const STRANGER_BYTES_MAX: u32 = 64 * 1024;
 
 const PRODUCE: i16 = 0;
 
-/// Produce, OffsetCommit and Heartbeat. They take effect in order on arrival and then only wait for
-/// a quorum, so consecutive requests of one of these APIs can share it.
-const OVERLAPPING: [i16; 3] = [PRODUCE, 8, 12];
+/// Produce, OffsetCommit, JoinGroup, Heartbeat and SyncGroup. They take effect in order on arrival,
+/// and then only wait for a quorum or for other members, which consecutive ones can do together.
+const OVERLAPPING: [i16; 5] = [PRODUCE, 8, 11, 12, 14];
 
 /// How much is read ahead of a request that waits, so that a close is noticed meanwhile.
 const READ_AHEAD_BYTES: usize = 64 * 1024;
