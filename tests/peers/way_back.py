@@ -15,6 +15,7 @@ import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -171,6 +172,12 @@ def copy_segments(sources: list[Path], logs: Path) -> None:
             shutil.copy(file, logs / log.name / f"{file.name[:20]}.log")
 
 
+def has_created(client: Client, app: str, topology: list[bytes]) -> bool:
+    """Only a heartbeat creates topics, and only once the coordinator knows the source topics."""
+    client.streams_heartbeat(app, "a", 0, topology)
+    return f"{app}-counts" in client.run("topic list")
+
+
 def internal_counts(client: Client) -> dict[str, int]:
     """Has the topics of chains created, whose counts depend on the order of the subtopologies."""
     client.find_coordinator("any")
@@ -185,9 +192,8 @@ def internal_counts(client: Client) -> dict[str, int]:
             sources, reads = ["users"] * (n == size), [f"{app}-{n - 1}"]
             topology.append(subtopology(str(n), sources, reads, [f"{app}-{n}"]))
         topology.append(subtopology(str(size + 1), [], [f"{app}-{size}"], [], [f"{app}-counts"]))
-        client.streams_heartbeat(app, "a", 0, topology)
         name = f"{app}-counts"
-        until(name, lambda name=name: name in client.run("topic list"))
+        until(name, partial(has_created, client, app, topology))
         counts[name] = len(client.json("topic describe", name)["partitions"])
     return counts
 
