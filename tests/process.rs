@@ -112,6 +112,10 @@ pub fn signal(pid: u32, which: &str) {
         _ => panic!("unknown signal {which}"),
     };
     kill_process(Pid::from_raw(pid as i32).expect("not 0"), signal).expect("the process exists");
+    // The other threads go on working until the one that got the signal is scheduled.
+    if signal == Signal::STOP {
+        until("the process to stop", || matches!(state(pid), None | Some('T' | 'Z')));
+    }
 }
 
 /// The state of a process (`R`, `S`, `T`, `Z` and so on), unless it is gone.

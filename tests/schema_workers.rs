@@ -6,9 +6,8 @@ use crate::cluster::{PROGRAM, client};
 use crate::http;
 use crate::nodes::{Layout, together};
 use crate::ports::reserve;
-use crate::process::{USES_LINUX, children, resident_kib, state, until};
+use crate::process::{USES_LINUX, children, resident_kib, signal, state, until};
 use crate::shell::{Shell, scratch};
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::io::Write;
 use std::net::TcpStream;
@@ -95,10 +94,6 @@ fn workers(broker: &Broker) -> Vec<u32> {
 fn the_worker(broker: &Broker) -> u32 {
     let [worker] = workers(broker)[..] else { panic!("expected exactly one worker") };
     worker
-}
-
-fn signal(worker: u32, signal: Signal) {
-    kill_process(Pid::from_raw(worker as i32).unwrap(), signal).expect("it runs");
 }
 
 /// Every hostile input here would take more than 512 MiB if the broker processed it.
@@ -307,12 +302,11 @@ fn a_worker_is_reused_and_replaced_when_it_dies_or_hangs() {
         }
     }
 
-    signal(first, Signal::KILL);
+    signal(first, "-KILL");
     until("the worker to end", || has_ended(first));
     register_new(&broker, "C");
     let second = the_worker(&broker);
-    signal(second, Signal::STOP);
-    until("the worker to stop", || state(second) == Some('T'));
+    signal(second, "-STOP");
     assert_exceeds(register(&broker, "D", &avro(&record("D", []))), "time limit");
     for pid in [first, second] {
         assert_eq!(state(pid), None, "it was not reaped");
@@ -344,13 +338,13 @@ fn conversions_have_their_own_workers_and_a_slow_one_moves_to_the_others() {
     };
     let converters = || Vec::from_iter(workers(&broker).into_iter().filter(|pid| *pid != parser));
     // A conversion that needed this worker would exceed its time limit.
-    signal(parser, Signal::STOP);
+    signal(parser, "-STOP");
     produce(1);
-    signal(parser, Signal::CONT);
-    signal(converters()[0], Signal::STOP);
+    signal(parser, "-CONT");
+    signal(converters()[0], "-STOP");
     produce(2);
     until("the stopped one to end, and the parser to take over", || converters().is_empty());
-    signal(parser, Signal::STOP);
+    signal(parser, "-STOP");
     produce(1);
 }
 
