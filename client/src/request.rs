@@ -7,13 +7,15 @@ use sordini_wire::message::{
     create_acls, create_delegation_token, create_partitions, create_topics, delete_acls,
     delete_groups, delete_records, delete_share_group_offsets, delete_topics, describe_acls,
     describe_client_quotas, describe_cluster, describe_configs, describe_delegation_token,
-    describe_groups, describe_log_dirs, describe_quorum, describe_share_group_offsets,
-    describe_user_scram_credentials, elect_leaders, end_txn, expire_delegation_token, fetch,
-    find_coordinator, heartbeat, incremental_alter_configs, init_producer_id, join_group,
-    leave_group, list_groups, list_offsets, list_partition_reassignments, metadata, offset_commit,
-    offset_fetch, offset_for_leader_epoch, produce, sasl_authenticate, sasl_handshake,
-    share_acknowledge, share_fetch, share_group_describe, share_group_heartbeat,
-    streams_group_describe, streams_group_heartbeat, sync_group, update_features,
+    describe_groups, describe_log_dirs, describe_producers, describe_quorum,
+    describe_share_group_offsets, describe_transactions, describe_user_scram_credentials,
+    elect_leaders, end_txn, expire_delegation_token, fetch, find_coordinator, heartbeat,
+    incremental_alter_configs, init_producer_id, join_group, leave_group, list_config_resources,
+    list_groups, list_offsets, list_partition_reassignments, list_transactions, metadata,
+    offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce,
+    renew_delegation_token, sasl_authenticate, sasl_handshake, share_acknowledge, share_fetch,
+    share_group_describe, share_group_heartbeat, streams_group_describe, streams_group_heartbeat,
+    sync_group, unregister_broker, update_features, write_txn_markers,
 };
 
 /// A request that the client can send.
@@ -87,4 +89,12 @@ pairs! {
     alter_user_scram_credentials: AlterUserScramCredentialsRequest => AlterUserScramCredentialsResponse;
     describe_client_quotas: DescribeClientQuotasRequest => DescribeClientQuotasResponse;
     alter_client_quotas: AlterClientQuotasRequest => AlterClientQuotasResponse;
+    describe_producers: DescribeProducersRequest => DescribeProducersResponse;
+    describe_transactions: DescribeTransactionsRequest => DescribeTransactionsResponse;
+    list_config_resources: ListConfigResourcesRequest => ListConfigResourcesResponse;
+    list_transactions: ListTransactionsRequest => ListTransactionsResponse;
+    offset_delete: OffsetDeleteRequest => OffsetDeleteResponse;
+    renew_delegation_token: RenewDelegationTokenRequest => RenewDelegationTokenResponse;
+    unregister_broker: UnregisterBrokerRequest => UnregisterBrokerResponse;
+    write_txn_markers: WriteTxnMarkersRequest => WriteTxnMarkersResponse;
 }
