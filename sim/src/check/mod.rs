@@ -143,6 +143,7 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     (CONVERGED, "after all faults end, every operation completes in time"),
     (RESTORED, "a restore or import has what was committed, no more, and harms no other file"),
     (TIERS, "manifests are dense, their objects exist, no others leak, and disks are emptied"),
+    (KEPT, "no deletion in the object store removes the last copy of a record that must stay"),
     ("harness", "the run acknowledges some work, and its faults have a target"),
 ];
 
@@ -178,6 +179,8 @@ pub const RESTORED: &str = "restored_whole";
 
 /// The check of tiered storage.
 pub const TIERS: &str = "tiers_whole";
+/// The check of deletions in the object store.
+pub const KEPT: &str = "records_kept";
 
 /// Which checks a scenario wants.
 #[derive(Clone, Debug)]
@@ -230,7 +233,8 @@ pub fn idle(looks: &AllLooks, only_clusters: bool) -> Vec<&'static str> {
     let applies = |runs| runs == Runs::All || only_clusters && runs == Runs::Clusters;
     let is_excluded = |name| EXCLUSIONS.iter().any(|e| applies(e.runs) && e.names.contains(&name));
     let inline = ["answered_in_time", "disk_remembers", AVAILABLE, ELECTIONS, METADATA_TRUE];
-    let inline = inline.into_iter().chain([RESTORED, COPIES, QUORUMS, INDEXES, REPORTED, TIERS]);
+    let inline =
+        inline.into_iter().chain([RESTORED, COPIES, QUORUMS, INDEXES, REPORTED, TIERS, KEPT]);
     let names = CHECKS.iter().map(|check| check.name).chain(inline);
     let is_idle = |name| looks.get(name).is_none_or(|looks: &Looks| looks.judged == 0);
     names.filter(|name| !is_excluded(*name) && is_idle(*name)).collect()

@@ -47,6 +47,10 @@ mod release;
 mod segment_missing;
 mod stale_lap;
 mod store_fails;
+mod store_foreign;
+mod store_lies;
+mod store_loses;
+mod store_narrow;
 mod store_wrong;
 mod sync_lies;
 pub mod target;
@@ -193,6 +197,10 @@ pub const FAULTS: &[Row] = &[
     segment_missing::ROW,
     stale_lap::ROW,
     store_fails::ROW,
+    store_foreign::ROW,
+    store_lies::ROW,
+    store_loses::ROW,
+    store_narrow::ROW,
     store_wrong::ROW,
     sync_lies::ROW,
     timers::ROW,

@@ -3,9 +3,10 @@
 //! A workload accepts fencing, eviction or a storage error only while one of these explains it.
 //! Each acceptance is counted, so that a campaign shows how often it looked away.
 
-use super::Ledger;
+use super::{Ledger, Part};
 use crate::heap::{MS, Nanos};
 use sordini_btree::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// The rate of a correct clock, in parts per million.
 const CORRECT_PACE: u64 = 1_000_000;
@@ -31,8 +32,24 @@ pub struct Causes {
     pub slowest_pace: Option<u64>,
     /// The partitions of a single node in which corrupt records were read.
     pub damaged: BTreeSet<(String, i32)>,
+    /// By partition: the offsets of chunks that are lost for good. They count as damaged too.
+    pub given_up: BTreeMap<(String, i32), Vec<Range<u64>>>,
+    /// By node: until when it has lacked the keys of tiered storage.
+    pub keyless: BTreeMap<u32, Nanos>,
     /// What was accepted so far.
     pub tolerated: Tolerated,
+}
+
+impl Causes {
+    /// Whether a node lacks the keys of tiered storage now.
+    pub fn is_keyless(&self, node: u32) -> bool {
+        self.keyless.get(&node) == Some(&Nanos::MAX)
+    }
+
+    /// Whether any node has lacked them since then.
+    pub fn was_any_keyless(&self, since: Nanos) -> bool {
+        self.keyless.values().any(|until| *until >= since)
+    }
 }
 
 /// After how long idle state expires, ms. `None` if no expiry pass runs within a scenario.
@@ -119,6 +136,32 @@ impl Ledger {
     /// Whether a producer ID may have expired by now.
     pub fn may_have_expired_producers(&self, now: Nanos) -> bool {
         self.may_age(now, self.expiry.producers_ms)
+    }
+
+    /// The records of a lost chunk will not come back.
+    pub fn give_up(&mut self, topic: &str, partition: i32, offsets: Range<u64>) {
+        let known = self.causes.given_up.entry((topic.to_owned(), partition)).or_default();
+        if !known.contains(&offsets) {
+            known.push(offsets.clone());
+            self.damage(topic, partition, 0, offsets);
+        }
+    }
+
+    /// The first offset from this one on that was not given up.
+    pub fn after_lost(&self, part: Part, mut offset: i64) -> i64 {
+        let name = &self.topics[usize::from(part.topic.0)].name;
+        let all =
+            self.causes.given_up.iter().filter(|(of, _)| (&of.0, of.1) == (name, part.partition));
+        let all = all.flat_map(|(_, all)| all);
+        while let Some(lost) = all.clone().find(|lost| lost.contains(&(offset as u64))) {
+            offset = lost.end as i64;
+        }
+        offset
+    }
+
+    /// Whether a reader at `position` may get `offset` next: only lost records lie between.
+    pub fn is_next(&self, part: Part, position: i64, offset: i64) -> bool {
+        offset == position || (position..=self.after_lost(part, position)).contains(&offset)
     }
 
     /// Whether corrupt records were read in any partition of a topic.

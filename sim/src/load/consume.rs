@@ -148,12 +148,12 @@ impl Load for Consume {
         ctx.ledger.weigh_read(&view);
         let first = *position;
         for (offset, id) in view.records.into_iter().filter(|(offset, _)| *offset >= first) {
-            if offset != *position || offset >= view.end {
+            if !ctx.ledger.is_next(part, *position, offset) || offset >= view.end {
                 let what = format!("{part:?}: read {offset}, expected {position}");
                 return Err(Failure::new("consumer_view", what));
             }
             ctx.ledger.see(Place { part, offset }, id)?;
-            *position += 1;
+            *position = offset + 1;
         }
         Ok(Outcome::Success)
     }

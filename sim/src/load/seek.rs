@@ -232,15 +232,15 @@ fn read(
     ctx.ledger.told_end(part, known, view.end)?;
     let mut due = offset;
     for (at, id) in view.records.into_iter().filter(|(at, _)| *at >= offset) {
-        if at != due {
+        if !ctx.ledger.is_next(part, due, at) {
             let what = format!("{part:?}: read {at}, expected {due}");
             return Err(Failure::new("consumer_view", what));
         }
         ctx.ledger.see(Place { part, offset: at }, id)?;
-        due += 1;
+        due = at + 1;
     }
     if due == offset
-        && offset < known.end
+        && ctx.ledger.after_lost(part, offset) < known.end
         && !asked.is_stale_fetch
         && !ctx.may_have_awaited_store(asked)
     {

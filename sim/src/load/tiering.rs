@@ -156,6 +156,7 @@ impl Load for Tiering {
         });
         let may_refuse = is_compacted
             || is_altered
+            || ctx.ledger.causes.was_any_keyless(asked.at)
             || ctx.ledger.releases.may_lack(FeatureLevel::TIERING, asked.at);
         match code {
             0 if is_compacted => Err(Failure::new("legal_answers", format!("{name} is tiered"))),

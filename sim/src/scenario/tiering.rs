@@ -9,7 +9,15 @@ use crate::load::LOADS;
 use std::fmt::Write;
 
 /// The load and the faults that are drawn here, and not with the others.
-pub(super) const DRAWN_HERE: &[&str] = &["store_fails", "store_wrong", "tiering"];
+pub(super) const DRAWN_HERE: &[&str] = &[
+    "store_fails",
+    "store_foreign",
+    "store_lies",
+    "store_loses",
+    "store_narrow",
+    "store_wrong",
+    "tiering",
+];
 /// The marks that only tiered runs reach.
 pub(super) const MARKS: &[&str] =
     &["ChunkDeleted", "ChunkUploaded", "CutTaken", "SegmentsOffloaded"];

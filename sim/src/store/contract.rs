@@ -27,7 +27,11 @@ fn reads_and_writes(store: &mut Store<'_>) {
     assert_eq!(store.get(key, 0, 10), Ok("0123456789".into()));
     assert_eq!(store.get(key, 2, 3), Ok("234".into()));
     assert_eq!(store.get(key, 9, 5), Ok("9".into()));
-    assert!(store.get(key, 11, 1).is_err(), "a read beyond the end fails");
+    assert_eq!(store.get(key, 10, 1), Ok(Bytes::new()));
+    assert_eq!(store.get(key, 11, 1), Ok(Bytes::new()));
+    store.put(key, Vec::new());
+    assert_eq!(store.get(key, 0, 1), Ok(Bytes::new()));
+    assert_eq!(store.list("a/", None), [key]);
 
     let large: Bytes = (0..3 << 20).map(|n: u32| (n % 251) as u8).collect();
     store.put(key, vec![large.slice(..1 << 20), large.slice(1 << 20..)]);

@@ -1,6 +1,7 @@
 //! An object store as a value. `world/store.rs` adds latency and faults.
 
 pub mod contract;
+pub mod objects;
 
 use bytes::Bytes;
 use sordini_btree::BTreeMap;
@@ -40,9 +41,7 @@ impl Bucket {
             }
             StoreRequest::Get { key, at, len } => match self.objects.get(key) {
                 None => error(StoreErrorKind::NotFound, "no such object"),
-                Some(bytes) if *at >= bytes.len() as u64 => {
-                    error(StoreErrorKind::Refused, "the range begins beyond the object")
-                }
+                Some(bytes) if *at >= bytes.len() as u64 => Ok(StoreOk::Bytes(Bytes::new())),
                 Some(bytes) => {
                     let end = at.saturating_add(*len).min(bytes.len() as u64);
                     Ok(StoreOk::Bytes(bytes.slice(*at as usize..end as usize)))

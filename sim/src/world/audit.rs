@@ -261,6 +261,19 @@ impl World {
                 }
                 continue; // what it was about to read has changed: clients ask again
             }
+            let after_lost = self.ledger.after_lost(part, at);
+            let is_unread = match &answer {
+                Ok(view) => view.records.last().is_none_or(|(last, _)| *last < at),
+                Err(code) => *code == 56,
+            };
+            if self
+                .ledger
+                .tolerates("a lost chunk in the final audit", is_unread && after_lost > at)
+            {
+                whole.refused.extend(at..after_lost);
+                (at, whole.end) = (after_lost, whole.end.max(after_lost));
+                continue;
+            }
             // The object store may have failed a moment ago, and a new leader must claim its manifest.
             let is_pending = match &answer {
                 Ok(view) => {
@@ -295,6 +308,8 @@ impl World {
                 Failure::new("legal_answers", what)
             })?;
             let before = whole.records.len();
+            let first = view.records.iter().map(|(offset, _)| *offset).find(|offset| *offset >= at);
+            whole.refused.extend(at..first.unwrap_or(at).min(after_lost));
             whole.records.extend(view.records.into_iter().filter(|r| r.0 >= at));
             view.epochs.iter().for_each(|(from, epoch)| whole.note_epoch(*from, *epoch));
             // A batch comes again that was read from its middle on.

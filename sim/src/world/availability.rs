@@ -93,6 +93,8 @@ impl World {
             strike.hit.take_if(|hit| !healthy.contains(&hit.node) || !is_harmless);
             self.mend(n as u32);
         }
+        // A leader without the store cannot serve old records, however healthy its followers are.
+        (0..self.scenario.nodes).for_each(|node| self.correct_store_settings(node));
         self.heal_links_among(healthy);
         self.finish_commands();
         healthy.iter().for_each(|id| self.boot(*id));

@@ -1,6 +1,7 @@
 //! Records the causes that the simulator creates, and judges the errors that need one.
 
 use super::World;
+use super::store::{READS, Read};
 use crate::check::CAUSED;
 use crate::failure::Failure;
 use crate::heap::{Nanos, SECOND};
@@ -8,7 +9,6 @@ use crate::load::{Asked, Outcome};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::fetch::FetchRequest;
-use sordini_wire::message::list_offsets::ListOffsetsRequest;
 use sordini_wire::message::share_fetch::ShareFetchRequest;
 
 /// No disk of this size fills up in a run.
@@ -63,17 +63,18 @@ impl World {
 
     /// Whether a request reads records, and a fault of the object store can have affected it.
     pub(super) fn is_delayed_by_store(&self, asked: &Asked) -> bool {
-        [FetchRequest::API_KEY, ShareFetchRequest::API_KEY, ListOffsetsRequest::API_KEY]
-            .contains(&asked.key)
-            && self.was_store_troubled(asked.at)
+        let has_losses = self.store.unreadable(asked.at).next().is_some();
+        READS.contains(&asked.key)
+            && (self.was_store_troubled(asked.at) || self.was_store_slow(asked.at) || has_losses)
     }
 
     /// Whether a storage error in response to this request has a cause.
-    fn explains_storage_error(&self, asked: &Asked) -> bool {
+    fn explains_storage_error(&self, asked: &Asked, read: Option<&Read>) -> bool {
         let since = asked.at.saturating_sub(self.ledger.latest(SPACE_RETRY_MS));
         let is_full = self.nodes.iter().any(|node| node.short_of_space_at >= Some(since));
         match asked.key {
-            _ if self.is_delayed_by_store(asked) => true,
+            key if READS.contains(&key) && self.was_store_troubled(asked.at) => true,
+            _ if read.is_some_and(|read| self.is_unreadable(asked, read)) => true,
             FetchRequest::API_KEY | ShareFetchRequest::API_KEY => self.has_harmed_a_disk(),
             _ => is_full || self.has_harmed_a_disk(),
         }
@@ -83,7 +84,7 @@ impl World {
     pub(super) fn judge_error(
         &mut self,
         client: u32,
-        asked: &Asked,
+        (asked, read): (&Asked, Option<&Read>),
         outcome: Outcome,
     ) -> Result<(), Failure> {
         let (Outcome::Unknown(code) | Outcome::Refused(code)) = outcome else { return Ok(()) };
@@ -93,7 +94,8 @@ impl World {
                 ("CORRUPT_MESSAGE after a bit flip", is_flipped)
             }
             ErrorCode::KAFKA_STORAGE_ERROR => {
-                ("KAFKA_STORAGE_ERROR after a disk fault", self.explains_storage_error(asked))
+                let is_explained = self.explains_storage_error(asked, read);
+                ("KAFKA_STORAGE_ERROR after a disk fault", is_explained)
             }
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION if outcome == Outcome::Unknown(code) => {
                 ("an unknown topic while metadata lag", true)

@@ -5,6 +5,7 @@
 //! in the order of its requests, whichever broker answers first.
 
 use super::owed::Owed;
+use super::store::Read;
 use super::{Actor, Kind, World, WorldEvent};
 use crate::chance::{Chance, Entity, Purpose};
 use crate::failure::Failure;
@@ -40,6 +41,7 @@ struct Pending {
     unrouted: Option<Box<Ask>>,
     /// The node that it was sent to, if that was a deposed coordinator.
     deposed: Option<u32>,
+    read: Option<Read>,
 }
 
 /// A client.
@@ -364,8 +366,8 @@ impl World {
         let conn = self.connection(id, node);
         if !asked.is_silent {
             let deposed = self.is_deposed_coordinator(node, &to).then_some(node);
-            let pending =
-                Pending { asked, conn, since: self.now, response: None, unrouted, deposed };
+            let (since, read) = (self.now, self.note_read(node, &asked, &frame));
+            let pending = Pending { asked, conn, since, response: None, unrouted, deposed, read };
             self.clients[id as usize].waiting.push_back(pending);
         }
         self.tell_as(Kind::Ask, Actor::Client(id), || {
@@ -426,7 +428,7 @@ impl World {
     }
 
     fn handle_responses(&mut self, id: u32) -> Result<(), Failure> {
-        while let Some(Pending { asked, response: Some(frame), unrouted, deposed, .. }) =
+        while let Some(Pending { asked, response: Some(frame), unrouted, deposed, read, .. }) =
             self.clients[id as usize].waiting.pop_front_if(|first| first.response.is_some())
         {
             let mut body = wire::opened(frame, &asked)?;
@@ -435,7 +437,7 @@ impl World {
                 self.send_request(id, *ask, None);
                 continue;
             }
-            let outcome = self.understand(id, &asked, &mut body)?;
+            let outcome = self.understand(id, &asked, read.as_ref(), &mut body)?;
             deposed.map_or(Ok(()), |node| self.judge_deposed(node, &asked, outcome))?;
             match outcome {
                 Outcome::Unknown(_) => self.give_up(id),
@@ -450,6 +452,7 @@ impl World {
         &mut self,
         id: u32,
         asked: &Asked,
+        read: Option<&Read>,
         body: &mut Reader,
     ) -> Result<Outcome, Failure> {
         let wall_ms = self.wall_ms();
@@ -474,7 +477,7 @@ impl World {
             let what = format!("{} bytes follow the response to {asked:?}", body.remaining());
             return Err(Failure::new("wire", what));
         }
-        self.judge_error(id, asked, outcome)?;
+        self.judge_error(id, (asked, read), outcome)?;
         self.count_copies()?;
         self.ledger.tally.acked += u64::from(outcome == Outcome::Success);
         self.ledger.tally.refused += u64::from(matches!(outcome, Outcome::Refused(_)));

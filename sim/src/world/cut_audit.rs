@@ -3,11 +3,10 @@
 
 use super::World;
 use super::backup::Promise;
-use super::store::FOREIGN;
+use super::store::Store;
 use crate::check::TIERS;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
-use crate::store::Bucket;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::metadata::remote::{CUT_PREFIX, CutEntry, CutHeader, CutId, Heartbeat};
 use sordini_core::metadata::{FeatureLevel, Metadata, PartitionId};
@@ -44,14 +43,15 @@ impl Cut {
         self.objects.iter().all(|(_, key, _)| keys.contains(key))
     }
 
-    pub fn read(bucket: &Bucket, id: CutId) -> Option<Cut> {
-        let mut bytes = bucket.objects.get(&id.key())?.clone();
+    /// As it was stored, even if it has been lost since.
+    pub fn read(store: &Store, id: CutId) -> Option<Cut> {
+        let mut bytes = store.stored(&id.key())?.clone();
         let header = CutHeader::decode(&bytes.split_to(CutHeader::BYTES as usize))?;
         let mut entries = bytes.split_to(header.index.0 as usize);
         let (mut index, mut objects) = (BTreeMap::new(), Vec::new());
         while !entries.is_empty() {
             let (place, entry) = CutEntry::take(&mut entries).ok()?;
-            for (key, chunk) in entry.objects(place) {
+            for (key, chunk) in entry.objects(place).filter(|(_, chunk)| chunk.bytes > 0) {
                 objects.push((place, key, chunk.bytes + u64::from(chunk.footer_bytes)));
             }
             index.insert(place, entry);
@@ -68,7 +68,7 @@ impl World {
         for header @ CutHeader { id, .. } in kept {
             let lacks = |key: &str| Failure::new(TIERS, format!("the kept {id:?} lacks {key}"));
             if !self.store.cuts.all.contains_key(id) {
-                let cut = Cut::read(&self.store.bucket, *id).ok_or_else(|| lacks("its object"))?;
+                let cut = Cut::read(&self.store, *id).ok_or_else(|| lacks("its object"))?;
                 self.store.cuts.all.insert(*id, Arc::new(cut));
                 let promise = self.scenario.tool.map(|_| (*id, Arc::new(Promise::of(self))));
                 self.store.cuts.promises.extend(promise);
@@ -79,7 +79,7 @@ impl World {
             named.insert(id.key());
             for (place, key, size) in &self.store.cuts.all[id].objects {
                 if kept.last() == Some(header) || metadata.topic_by_id(place.0).is_some() {
-                    let stored = self.store.bucket.objects.get(key);
+                    let stored = self.store.stored(key);
                     stored.filter(|bytes| bytes.len() as u64 == *size).ok_or_else(|| lacks(key))?;
                     named.insert(key.clone());
                 }
@@ -106,9 +106,15 @@ impl World {
 
     /// Cuts stop at corrupt records that no replica can repair, and at a lost partition.
     pub(super) fn may_lack_cuts(&self) -> bool {
-        !self.ledger.causes.damaged.is_empty()
+        self.has_corrupt_disk()
             || self.nodes.iter().any(super::Node::is_lost)
             || self.has_lost_sole_replica()
+    }
+
+    /// Whether the damaged partitions are not just those with lost chunks.
+    pub(super) fn has_corrupt_disk(&self) -> bool {
+        let causes = &self.ledger.causes;
+        !causes.damaged.is_empty() && (causes.given_up.is_empty() || self.has_harmed_a_disk())
     }
 
     /// Whether a replaced disk has left a partition of one replica without a leader.
@@ -137,7 +143,10 @@ impl World {
             return (!self.may_lack_cuts()).then(|| "no recovery point is taken".into());
         }
         let stays = |key: &str| {
-            key == Heartbeat::KEY || FOREIGN.contains(&key) || self.store.cuts.named.contains(key)
+            key == Heartbeat::KEY
+                || self.store.is_foreign(key)
+                || self.store.is_left_over(key)
+                || self.store.cuts.named.contains(key)
         };
         let mut keys = self.store.bucket.objects.keys();
         let key = keys.find(|key| key.starts_with(CUT_PREFIX) && !stays(key))?;

@@ -407,6 +407,7 @@ impl World {
         for _ in std::mem::take(&mut self.aimed) {
             self.ledger.tolerates("an aimed fault that never found its moment", true);
         }
+        self.give_up_lost_chunks();
         self.finish_commands();
         for node in 0..self.nodes.len() as u32 {
             self.nodes[node as usize].refusals = 0;

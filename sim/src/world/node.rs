@@ -301,6 +301,10 @@ pub(super) fn shard(scenario: &Scenario, id: u32, ledger: &Ledger, seed: [u8; 32
         ledger.fleet.configure(id, &mut broker);
     }
     broker.feature_level_max = ledger.releases.level_max(id, broker.feature_level_max);
+    if ledger.causes.is_keyless(id) {
+        broker.given.retain(|key, _| !key.starts_with("remote.log."));
+        broker.remote = sordini_core::config::broker::BrokerConfig::default().remote;
+    }
     Shard::new(broker, limits, scenario.storage.clone(), seed)
 }
 

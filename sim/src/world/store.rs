@@ -1,15 +1,28 @@
 //! The object store of a world. A request travels to it, takes effect, and its response travels
 //! back, so it can outlive its sender.
 
+mod deletions;
+mod errors;
+mod lies;
+mod link;
+mod losses;
+
+pub(super) use deletions::TieredLog;
+pub(super) use errors::{READS, Read};
+pub use lies::{Lie, Lying};
+pub use link::{Link, LinkCounts};
+pub use losses::{Damage, Losses};
+
 use super::trace::{self, Actor};
-use super::{World, WorldEvent};
+use super::{Death, World, WorldEvent};
 use crate::chance::{Chance, Entity, Purpose};
 use crate::check::TIERS;
 use crate::failure::Failure;
 use crate::heap::{Nanos, SECOND};
-use crate::store::{Bucket, error};
+use crate::store::{Bucket, error, objects};
 use bytes::Bytes;
 use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_core::metadata::PartitionId;
 use sordini_core::metadata::remote::{CHUNK_PREFIX, OWNER_PREFIX};
 use sordini_core::seam::Event;
 use sordini_core::seam::store::StoreErrorKind::{NotFound, Refused, Unknown};
@@ -19,7 +32,7 @@ use sordini_log::Offset;
 /// The longest delay of a request that has already been reported as failed.
 pub(super) const LATE_MAX: Nanos = 3 * SECOND;
 /// Objects of others, with keys that resemble ours.
-pub(super) const FOREIGN: [&str; 4] =
+const FOREIGN: [&str; 4] =
     ["cuts/points/1-1", "owner/notes", "topics/AAAAAAAAAAAAAAAAAAAAAA/0/0-0-0-0", "topics/README"];
 
 /// What a fault does to a request.
@@ -61,8 +74,27 @@ pub struct Store {
     pub bucket: Bucket,
     /// By strike.
     pub faults: BTreeMap<u32, StoreFault>,
+    /// By strike.
+    pub lying: BTreeMap<u32, Lying>,
     /// The nodes that were started with a wrong URL, and what they find there.
     pub wrong: BTreeMap<u32, Bucket>,
+    /// Those among them that find a copy of the bucket.
+    pub copies: BTreeSet<u32>,
+    /// The objects that are lost.
+    pub losses: Losses,
+    /// By strike: the lost objects that the operator restores when it ends.
+    pub to_put_back: BTreeMap<u32, Vec<String>>,
+    /// The narrow links.
+    pub link: Link,
+    /// The keys of the objects of others.
+    pub(super) foreign: BTreeSet<String>,
+    /// The number of the cluster's claim.
+    pub(super) owner: u64,
+    /// The keys that the cluster's manifests have ever listed.
+    pub(super) ever_listed: BTreeSet<String>,
+    /// Whether the other objects of its predecessors must stay.
+    pub(super) keeps_left_overs: bool,
+    pub(super) logs: BTreeMap<PartitionId, TieredLog>,
     /// Until when requests may fail or wait because of a fault.
     pub(super) troubled_until: Option<Nanos>,
     /// The end of the newest committed metadata, and the keys that they list.
@@ -79,6 +111,8 @@ struct Flight {
     node: u32,
     life: u32,
     id: u64,
+    sent: Nanos,
+    timeout_ms: u64,
     leg: Leg,
 }
 
@@ -94,10 +128,21 @@ impl Store {
         let objects = FOREIGN.iter().map(|key| (key.to_string(), Bytes::from("foreign"))).collect();
         let bucket = Bucket { objects, page_keys: *chance.pick(&[5, 100, 1000]) };
         let (faults, wrong, listed, cuts, uploads, flights) = Default::default();
+        let (lying, copies, losses, to_put_back, link, ever_listed, logs) = Default::default();
         Store {
             bucket,
             faults,
+            lying,
             wrong,
+            copies,
+            losses,
+            to_put_back,
+            link,
+            foreign: FOREIGN.into_iter().map(String::from).collect(),
+            owner: 0,
+            ever_listed,
+            keeps_left_overs: false,
+            logs,
             troubled_until: None,
             listed,
             cuts,
@@ -106,6 +151,33 @@ impl Store {
             next: 0,
             chance,
         }
+    }
+
+    /// Whether somebody else has written an object.
+    pub fn is_foreign(&self, key: &str) -> bool {
+        self.foreign.contains(key)
+    }
+
+    /// Somebody else writes an object.
+    pub fn put_foreign(&mut self, key: String, bytes: Bytes) {
+        self.foreign.insert(key.clone());
+        self.bucket.objects.insert(key, bytes);
+    }
+
+    /// Whether a predecessor has written an object that this cluster has never listed.
+    pub fn is_left_over(&self, key: &str) -> bool {
+        objects::owner_of(key).is_some_and(|number| number < self.owner)
+            && !self.ever_listed.contains(key)
+    }
+
+    /// The store works for all nodes again, and has all its objects.
+    pub(super) fn recover(&mut self) {
+        self.faults.clear();
+        self.lying.clear();
+        self.wrong.clear();
+        self.link.rates.clear();
+        let lost: Vec<String> = self.losses.keys().cloned().collect();
+        lost.iter().for_each(|key| self.put_back(key));
     }
 
     fn trouble(&mut self, node: u32) -> Option<Trouble> {
@@ -118,6 +190,7 @@ impl Store {
         match (result, trouble) {
             (_, Some(Trouble::Unconfirmed)) => error(Unknown, "injected connection reset"),
             (Ok(StoreOk::Bytes(_)), Some(Trouble::Missing)) => error(NotFound, "injected 404"),
+            (Ok(StoreOk::Bytes(bytes)), _) if bytes.is_empty() => Ok(StoreOk::Bytes(bytes)),
             (Ok(StoreOk::Bytes(bytes)), Some(Trouble::Short)) => {
                 Ok(StoreOk::Bytes(bytes.slice(..self.chance.index(bytes.len()))))
             }
@@ -137,12 +210,47 @@ impl World {
         self.store.troubled_until >= Some(since)
     }
 
+    /// Whether a narrow link can have delayed a request to the store since then.
+    pub(super) fn was_store_slow(&self, since: Nanos) -> bool {
+        self.store.link.busy_at >= Some(since)
+    }
+
+    /// A request fails within this time. Readers get the same error for a moment after that.
+    fn note_store_trouble(&mut self, timeout_ms: u64) {
+        let until = self.now + self.ledger.latest(timeout_ms + 500);
+        self.store.troubled_until = self.store.troubled_until.max(Some(until));
+    }
+
+    /// Tells the story which objects a fault has hit.
+    pub(crate) fn note_losses(&mut self, keys: &[String]) {
+        keys.iter().for_each(|key| self.tell(Actor::World, || format!("the store loses {key}")));
+    }
+
+    /// Whether a node starts without the keys of tiered storage.
+    pub fn is_keyless(&self, node: u32) -> bool {
+        self.ledger.causes.is_keyless(node)
+    }
+
+    /// Restarts a node with the right settings, if it has none or those of a copy.
+    pub(crate) fn correct_store_settings(&mut self, node: u32) {
+        if self.store.copies.remove(&node) {
+            self.store.wrong.remove(&node);
+        } else if self.is_keyless(node) {
+            self.ledger.causes.keyless.insert(node, self.now);
+        } else {
+            return;
+        }
+        if self.down(node, Death::Kill) {
+            self.boot(node);
+        }
+    }
+
     /// A node that was paused since then sees the failures of its requests only now.
     pub(crate) fn prolong_store_trouble(&mut self, since: Nanos) {
+        self.store.losses.prolong(since, self.now + self.ledger.latest(500));
         if self.was_store_troubled(since) {
             self.ledger.tolerates("a store failure that is seen after a pause", true);
-            let until = self.now + self.ledger.latest(500);
-            self.store.troubled_until = self.store.troubled_until.max(Some(until));
+            self.note_store_trouble(0);
         }
     }
 
@@ -152,15 +260,17 @@ impl World {
         for op in std::mem::take(&mut self.nodes[node as usize].out.store) {
             trace::add(&mut self.hash, &op);
             let (id, trouble) = (op.id, self.store.trouble(node));
-            let flight = |leg| Flight { node, life, id, leg };
+            let (sent, timeout_ms) = (self.now, op.timeout_ms);
+            let flight = |leg| Flight { node, life, id, sent, timeout_ms, leg };
             self.tell(Actor::Node(node), || format!("store request {id}: {}", show(&op.request)));
             if trouble.is_some() || self.store.wrong.contains_key(&node) {
-                // Readers get the same error for a moment after the timeout.
-                let until = self.now + self.ledger.latest(op.timeout_ms + 500);
-                self.store.troubled_until = self.store.troubled_until.max(Some(until));
+                self.note_store_trouble(timeout_ms);
             }
             if let Some(wrong) = self.store.wrong.get_mut(&node) {
-                check_wrong_bucket(node, &op.request)?;
+                // Only the other nodes can tell a copy. No manifest may list what it gets.
+                if !self.store.copies.contains(&node) {
+                    check_wrong_bucket(node, &op.request)?;
+                }
                 let result = wrong.apply(&op.request);
                 self.fly(0, flight(Leg::Response(result)));
                 continue;
@@ -185,26 +295,38 @@ impl World {
                 Some(Trouble::Slow(mean)) => self.store.chance.exponential(mean).min(LATE_MAX),
                 _ => 0,
             };
-            self.fly(delay, flight(Leg::Request(op.request, trouble)));
+            self.transfer(delay, flight(Leg::Request(op.request, trouble)));
         }
         Ok(())
     }
 
     /// A request reaches the store, or a response its node.
     pub(super) fn store_arrival(&mut self, number: u64) -> Result<(), Failure> {
-        let Flight { node, life, id, leg } = self.store.flights.remove(&number).expect("it flies");
+        if number == link::TICK {
+            self.advance_transfers();
+            return Ok(());
+        }
+        let flight = self.store.flights.remove(&number).expect("it flies");
+        let Flight { node, life, id, sent, timeout_ms, leg } = flight;
         match leg {
             Leg::Request(request, trouble) => {
                 self.check_deletion(node, &request)?;
-                let result = self.store.bucket.apply(&request);
+                match &request {
+                    StoreRequest::Delete { key } => self.check_records_kept(node, key)?,
+                    StoreRequest::Get { key, .. } => {
+                        let until = self.now + self.ledger.latest(timeout_ms + 500);
+                        self.store.losses.on_read(key, until);
+                    }
+                    _ => {}
+                }
+                let result = self.store.apply(&request);
                 if result.is_err() && self.reads_expired_chunk(node, life, &request) {
                     self.ledger.tolerates("a read of an expired chunk on lagging metadata", true);
-                    let until = self.now + self.ledger.latest(500);
-                    self.store.troubled_until = self.store.troubled_until.max(Some(until));
+                    self.note_store_trouble(0);
                 }
                 if trouble != Some(Trouble::Late) {
                     let leg = Leg::Response(self.store.distort(result, trouble));
-                    self.fly(0, Flight { node, life, id, leg });
+                    self.transfer(0, Flight { node, life, id, sent, timeout_ms, leg });
                 }
             }
             Leg::Response(result) if self.nodes[node as usize].life == life => {
@@ -241,6 +363,16 @@ fn check_wrong_bucket(node: u32, request: &StoreRequest) -> Result<(), Failure> 
         StoreRequest::Get { .. } | StoreRequest::List { .. } => Ok(()),
         StoreRequest::Create { key, .. } if key.starts_with(OWNER_PREFIX) => Ok(()),
         _ => Err(Failure::new(TIERS, format!("node {node}, on a wrong bucket: {}", show(request)))),
+    }
+}
+
+/// The key that a request writes or deletes.
+pub(super) fn changed_key(request: &StoreRequest) -> Option<&str> {
+    match request {
+        StoreRequest::Put { key, .. }
+        | StoreRequest::Create { key, .. }
+        | StoreRequest::Delete { key } => Some(key),
+        StoreRequest::Get { .. } | StoreRequest::List { .. } => None,
     }
 }
 

@@ -2,10 +2,11 @@
 
 use super::World;
 use super::audit::PATIENCE;
-use super::store::{FOREIGN, LATE_MAX};
+use super::store::{LATE_MAX, TieredLog, changed_key};
 use crate::check::TIERS;
 use crate::failure::Failure;
 use crate::heap::{MS, SECOND};
+use crate::store::objects::Kind;
 use sordini_btree::BTreeMap;
 use sordini_core::metadata::remote::{CHUNK_PREFIX, Manifest};
 use sordini_core::seam::store::StoreRequest;
@@ -20,34 +21,55 @@ impl World {
             return Ok(());
         }
         *known = metadata.end();
-        let before = std::mem::take(listed);
+        let (before, mut gaps) = (std::mem::take(listed), Vec::new());
+        self.store.owner = metadata.store_owner().unwrap_or_default().number;
+        self.store.logs.values_mut().for_each(|log| log.start = None);
         for (place, manifest) in metadata.manifests() {
             self.looks.entry(TIERS).or_default().judge();
             if !is_dense(manifest) {
                 return Err(Failure::new(TIERS, format!("a gap or an overlap in {manifest:?}")));
             }
+            if let Some(topic) = metadata.topic_by_id(place.0) {
+                let log = TieredLog { name: topic.name.to_string(), start: Some(manifest.start.0) };
+                self.store.logs.insert(place, log);
+            }
             for chunk in &manifest.chunks {
+                if chunk.bytes == 0 {
+                    gaps.push((place, chunk.name.base.max(manifest.start).0..chunk.next.0));
+                    continue;
+                }
                 let (key, size) =
                     (chunk.name.key(place), chunk.bytes + u64::from(chunk.footer_bytes));
-                if self.store.bucket.objects.get(&key).map(|o| o.len() as u64) != Some(size) {
+                if self.store.stored(&key).map(|o| o.len() as u64) != Some(size) {
                     return Err(Failure::new(TIERS, format!("{key} is listed, but not stored")));
                 }
                 if !before.contains(&key) {
                     self.store.uploads.check_added(place, chunk.name)?;
+                    self.store.ever_listed.insert(key.clone());
                 }
-                listed.insert(key);
+                self.store.listed.1.insert(key);
             }
             self.store.uploads.on_manifest(place, manifest);
         }
+        for (place, offsets) in gaps {
+            if !self.store.losses.covers(place, offsets.clone()) {
+                let what = format!("{place:?} has a gap at {offsets:?}, where no object was lost");
+                return Err(Failure::new(TIERS, what));
+            }
+            self.give_up_offsets(place, offsets);
+        }
+        self.give_up_lost_chunks();
         self.check_cuts(id)
     }
 
-    /// No request removes an object that is listed, or that is not ours.
+    /// No request removes an object that is listed, or changes one that is not ours.
     pub(super) fn check_deletion(&self, node: u32, request: &StoreRequest) -> Result<(), Failure> {
-        let StoreRequest::Delete { key } = request else { return Ok(()) };
+        let Some(key) = changed_key(request) else { return Ok(()) };
         let is_needed = self.store.listed.1.contains(key) || self.store.cuts.named.contains(key);
-        match is_needed || FOREIGN.contains(&key.as_str()) {
-            true => Err(Failure::new(TIERS, format!("node {node} deleted {key}, which must stay"))),
+        let is_deleted = matches!(request, StoreRequest::Delete { .. });
+        let verb = if is_deleted { "deleted" } else { "overwrote" };
+        match is_needed && is_deleted || self.store.is_foreign(key) {
+            true => Err(Failure::new(TIERS, format!("node {node} {verb} {key}, which must stay"))),
             false => Ok(()),
         }
     }
@@ -60,6 +82,9 @@ impl World {
         }
         let end = self.now + LATE_MAX + PATIENCE + 120 * settings.interval_ms * MS;
         let since = self.now;
+        if self.ledger.tolerates("no uploads without a claim", self.store.losses.has(Kind::Claim)) {
+            return Ok(());
+        }
         self.ledger.tolerates("no recovery point after corruption or loss", self.may_lack_cuts());
         while let Some(what) = self
             .leaked_chunk()
@@ -80,9 +105,7 @@ impl World {
         let metadata = self.nodes[self.home(0) as usize].shard.node().metadata();
         for (place, manifest) in metadata.manifests() {
             let Some(chunk) = manifest.chunks.last() else { continue };
-            let Some(object) = self.store.bucket.objects.get(&chunk.name.key(place)) else {
-                continue;
-            };
+            let Some(object) = self.store.stored(&chunk.name.key(place)) else { continue };
             let batches = split(object.slice(..chunk.bytes as usize)).unwrap_or_default();
             let whole = batches.last().is_some_and(|last| last.next_offset() == chunk.next.wire());
             let transactional = batches.iter().filter(|b| whole && b.attributes().transactional());
@@ -101,7 +124,11 @@ impl World {
     }
 
     fn leaked_chunk(&self) -> Option<String> {
-        let is_ours = |key: &&String| key.starts_with(CHUNK_PREFIX) && !FOREIGN.contains(&&***key);
+        let is_ours = |key: &&String| {
+            key.starts_with(CHUNK_PREFIX)
+                && !self.store.is_foreign(key)
+                && !self.store.is_left_over(key)
+        };
         let mut keys = self.store.bucket.objects.keys().filter(is_ours);
         let is_held = |key: &str| self.may_lack_cuts() && self.store.cuts.named.contains(key);
         let key = keys.find(|key| !self.store.listed.1.contains(*key) && !is_held(key))?;
@@ -115,7 +142,7 @@ impl World {
         all.find_map(|(node, partition)| {
             let name = (partition.name.to_string(), partition.index);
             // Uploads stop at corrupt records that no replica can repair.
-            let is_blocked = self.ledger.causes.damaged.contains(&name)
+            let is_blocked = self.ledger.causes.damaged.contains(&name) && self.has_corrupt_disk()
                 || partition.last_stable_offset() < partition.end();
             partition.leads().filter(|_| partition.config.uploads() && !is_blocked)?;
             let end = node.metadata().manifest(partition.place()).map(|manifest| manifest.end);

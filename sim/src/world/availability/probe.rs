@@ -268,8 +268,7 @@ impl Probe<'_> {
             }
         })?;
         // Writes must succeed without the object store, but old records are only there.
-        self.world.store.faults.clear();
-        self.world.store.wrong.clear();
+        self.world.store.recover();
         let needs = [Need::Records(topic, index)];
         self.operation(&format!("Fetch from {topic}-{index}"), &needs, 0, |probe| {
             let start = probe.list_offset(topic, index, -2)?;

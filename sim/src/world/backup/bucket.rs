@@ -8,6 +8,7 @@ use crate::heap::MS;
 use crate::world::World;
 use crate::world::audit::PATIENCE;
 use crate::world::cut_audit::Cut;
+use crate::world::store::Store;
 use sordini_backup::INCOMPLETE;
 use sordini_backup::disk::Disk;
 use sordini_backup::restore::{self, Access};
@@ -29,7 +30,8 @@ impl Trial<'_> {
         let waits = is_unclean || !has_cut || self.machine.odds(1, 3);
         let awaited = waits.then(|| self.await_cut()).transpose()?;
         self.machine.copy_bucket();
-        let cuts = self.world(|world| world.store.cuts.clone());
+        let store = self.world(|world| world.store.clone());
+        let cuts = &store.cuts;
         self.converge()?;
         let mut original = self.world(audit::read)?;
         for cut in cuts.all.values().filter(|_| !is_unclean) {
@@ -38,7 +40,7 @@ impl Trial<'_> {
         let oldest = cuts.all.values().find(|cut| cuts.named.contains(&cut.header.id.key()));
         let goes_back = !waits && self.machine.odds(1, 4);
         let older = oldest.filter(|cut| goes_back && cut.is_within(&cuts.named));
-        let cut = self.restore_point(older.map(|cut| cut.header.taken_ms))?;
+        let cut = self.restore_point(&store, older.map(|cut| cut.header.taken_ms))?;
         let least = older.map(|cut| cut.header.id).or(cuts.all.keys().next_back().copied());
         if Some(cut.header.id) < least {
             return Err(failure(format!("{:?} was restored, not {least:?}", cut.header.id)));
@@ -84,7 +86,7 @@ impl Trial<'_> {
     }
 
     /// Restores until the target is complete. Returns the cut that the restore has chosen.
-    fn restore_point(&mut self, until_ms: Option<i64>) -> Result<Cut, Failure> {
+    fn restore_point(&mut self, store: &Store, until_ms: Option<i64>) -> Result<Cut, Failure> {
         let all = [Access::ReadOnly, Access::TakeOver, Access::Force];
         self.access = all[self.machine.below(3) as usize];
         let (target, before) = (super::target(), self.machine.bucket.borrow().clone());
@@ -103,7 +105,7 @@ impl Trial<'_> {
             return Err(failure("a read-only restore has changed the store"));
         }
         let id: CutId = self.machine.last_cut.get().expect("it has read one");
-        Ok(Cut::read(&before, id).expect("it was restored"))
+        Ok(Cut::read(store, id).expect("it was restored"))
     }
 }
 

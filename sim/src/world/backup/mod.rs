@@ -380,6 +380,7 @@ impl Trial<'_> {
         let scenario = Scenario::parse("", &text).and_then(|s| s.on(Arc::new(image)));
         let mut world = World::new(seed, Arc::new(scenario.expect("a scenario")));
         world.store.bucket = self.machine.bucket.borrow().clone();
+        world.store.foreign = self.world(|original| original.store.foreign.clone());
         let logs = world.recover().and_then(|()| audit::read(&mut world));
         let logs = logs.and_then(|logs| self.check_store(&mut world).map(|()| logs));
         logs.map_err(|found| failure(format!("the restored broker: {found}")))

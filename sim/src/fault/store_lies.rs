@@ -1,0 +1,55 @@
+//! The object store confirms a write or a deletion that has no effect, lists nothing, or ignores
+//! the condition of a write.
+//!
+//! Parameters: `how` ("put"); `what` ("everything"); `percent` (100).
+
+use super::{Fault, Hit, Row};
+use crate::chance::Chance;
+use crate::scenario::{BadInput, Params};
+use crate::store::objects::Kind;
+use crate::world::World;
+use crate::world::store::{Lie, Lying};
+use std::sync::Arc;
+
+/// Its row.
+pub const ROW: Row = Row {
+    name: "store_lies",
+    about: "the object store reports false successes, to all nodes",
+    parameters: &[
+        ("how", "\"put\"", "put or delete (no effect), list (empty) or create (overwrites)"),
+        ("what", "\"everything\"", "chunk, tail, point, claim, heartbeat or everything"),
+        ("percent", "100", "share of the requests that are affected"),
+    ],
+    make,
+    draw,
+};
+
+const LIES: [(&str, Lie); 4] =
+    [("put", Lie::Put), ("delete", Lie::Delete), ("list", Lie::List), ("create", Lie::Create)];
+
+fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
+    let lie = LIES[params.choice("how", &LIES.map(|(name, _)| name))?.unwrap_or(0)].1;
+    let what = params.choice("what", &Kind::ALL.map(|(name, _)| name))?;
+    Ok(Arc::new(Lying {
+        lie,
+        what: what.map_or(Kind::Everything, |at| Kind::ALL[at].1),
+        percent: params.number("percent", 1..101)?.unwrap_or(100),
+    }))
+}
+
+fn draw(chance: &mut Chance) -> String {
+    let (how, percent) = (chance.pick(&LIES).0, *chance.pick(&[20, 50, 100]));
+    let what = if how == "put" { chance.pick(&Kind::ALL).0 } else { "everything" };
+    format!("how = \"{how}\"\nwhat = \"{what}\"\npercent = {percent}\n")
+}
+
+impl Fault for Lying {
+    fn strike(&self, world: &mut World, hit: &mut Hit) -> bool {
+        world.store.lying.insert(hit.n, *self);
+        world.scenario.broker.remote.is_enabled
+    }
+
+    fn mend(&self, world: &mut World, hit: &mut Hit) {
+        world.store.lying.remove(&hit.n);
+    }
+}

@@ -1,0 +1,105 @@
+//! The check `records_kept`: no deletion removes the last copy of a record that must stay.
+//!
+//! It reads the deleted object and the rest of the bucket itself, and asks the ledger what may
+//! expire. What the broker takes for garbage plays no part.
+
+use crate::check::KEPT;
+use crate::failure::Failure;
+use crate::ledger::RecordId;
+use crate::store::objects;
+use crate::world::World;
+use sordini_core::metadata::PartitionId;
+use sordini_core::metadata::remote::{CUT_PREFIX, partition_prefix};
+use sordini_wire::batch::Batch;
+
+/// A partition that has or had a manifest, as of the newest committed metadata.
+#[derive(Clone, Debug)]
+pub(in crate::world) struct TieredLog {
+    /// Its topic.
+    pub name: String,
+    /// Its log start offset; none once its topic is deleted.
+    pub start: Option<u64>,
+}
+
+impl World {
+    /// A node's Delete is about to take effect.
+    pub(super) fn check_records_kept(&mut self, node: u32, key: &str) -> Result<(), Failure> {
+        let is_intact = !self.store.losses.is_lost(key);
+        let Some(object) = self.store.bucket.objects.get(key).filter(|_| is_intact) else {
+            return Ok(());
+        };
+        self.looks.entry(KEPT).or_default().judge();
+        let fail = |why: &str| Err(Failure::new(KEPT, format!("node {node} deleted {key}, {why}")));
+        if self.store.keeps_left_overs && self.store.is_left_over(key) {
+            return fail("which a predecessor wrote, and no manifest of this cluster has listed");
+        }
+        let Some((place, name)) = objects::name_of(key) else { return Ok(()) };
+        let Some((topic, start, local_start)) = self.starts_of(place) else { return Ok(()) };
+        let mut copied = 0..0;
+        for batch in objects::batches(object) {
+            let last = batch.next_offset() as u64 - 1;
+            if last < name.base.0 || last >= local_start || copied.contains(&last) {
+                continue;
+            }
+            if last < start && self.may_be_deleted(&topic, &batch) {
+                continue;
+            }
+            if let Some(offsets) = self.other_copy(key, place, last) {
+                copied = offsets;
+            } else if !self.store.losses.covers(place, last..last + 1) {
+                return fail(&format!("the last copy of offset {last} of {topic}-{}", place.1));
+            } else {
+                *self.ledger.causes.tolerated.entry(LOST_TWIN).or_default() += 1;
+            }
+        }
+        Ok(())
+    }
+
+    /// A partition's topic, its log start offset, and the offset below which a replica has dropped
+    /// its records. `None` if it has never had a manifest, or its topic is deleted.
+    fn starts_of(&self, place: PartitionId) -> Option<(String, u64, u64)> {
+        let log = self.store.logs.get(&place)?;
+        let replicas = self.nodes.iter().flat_map(|node| node.shard.node().partitions().values());
+        let replicas = replicas.filter(|replica| replica.place() == place);
+        // Once tiering is turned off, the manifest no longer follows the start.
+        let (start, local_start) = replicas.fold((log.start?, 0), |(start, local), replica| {
+            let own = if replica.has_manifest() { replica.log_start().0 } else { 0 };
+            (own.max(start), replica.start().0.max(local))
+        });
+        Some((log.name.clone(), start, local_start))
+    }
+
+    /// Whether retention or a client may have raised the log start offset beyond a batch.
+    fn may_be_deleted(&self, topic: &str, batch: &Batch) -> bool {
+        let ledger = &self.ledger;
+        let acknowledged = || {
+            let record = batch.records(1 << 24).ok()?.map_while(Result::ok).last()?;
+            let sent = ledger.of(RecordId::of(&record.value?)?)?;
+            let is_here = ledger.topics[usize::from(sent.part.topic.0)].name == topic;
+            (is_here && sent.sure() == Some(record.offset)).then_some((sent.part, record.offset))
+        };
+        ledger.retention.is_on()
+            || ledger.expiring.contains_key(topic)
+            || acknowledged().is_none_or(|(part, offset)| offset < ledger.start_max(part))
+    }
+
+    /// The offsets of another intact object that has this one.
+    fn other_copy(
+        &self,
+        key: &str,
+        place: PartitionId,
+        offset: u64,
+    ) -> Option<std::ops::Range<u64>> {
+        let (store, chunks) = (&self.store, partition_prefix(place));
+        [format!("{CUT_PREFIX}{chunks}"), chunks].into_iter().rev().find_map(|prefix| {
+            let earlier =
+                store.bucket.objects.range(prefix.clone()..format!("{prefix}{offset:020}~"));
+            let intact = earlier.filter(|(other, _)| *other != key && !store.losses.is_lost(other));
+            let all = intact.rev().filter_map(|(other, object)| objects::offsets(other, object));
+            all.map(|(_, offsets)| offsets).find(|offsets| offsets.contains(&offset))
+        })
+    }
+}
+
+/// The cluster relies on its confirmed upload, and cannot know of the loss at once.
+const LOST_TWIN: &str = "a deleted batch whose other copy the store has lost";
