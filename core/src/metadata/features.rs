@@ -4,6 +4,7 @@
 //! The controller checks its proposed metadata before it writes a record; everything else checks
 //! the committed metadata. See `docs/rolling-upgrades.md`.
 
+use super::remote::Change;
 use super::{Admin, Committed, Metadata, MetadataRecord, RecordError};
 use sordini_wire::batch::Batch;
 use std::fmt;
@@ -30,6 +31,8 @@ impl FeatureLevel {
     pub const TIERING: FeatureLevel = FeatureLevel(3);
     /// The group configs that [`FeatureLevel::of_group_key`] lists for no earlier level.
     pub const GROUP_SETTINGS: FeatureLevel = FeatureLevel(4);
+    /// Merged and repaired chunks, gaps, and recovery points that lack a partition.
+    pub const STORE_REPAIR: FeatureLevel = FeatureLevel(4);
     /// The highest level that this build supports. Nothing may be gated on it, because it moves.
     pub const LATEST: FeatureLevel = FeatureLevel(4);
 
@@ -162,6 +165,9 @@ impl MetadataRecord {
             | UserSet { .. }
             | UserRemoved { .. } => FeatureLevel::BASE,
             TokenSet { .. } | TokenRemoved { .. } => FeatureLevel::QUEUES,
+            ManifestUpdated { update } if matches!(update.change, Change::Replace { .. }) => {
+                FeatureLevel::STORE_REPAIR
+            }
             StoreClaimed { .. } | ManifestUpdated { .. } | CutsKept { .. } => FeatureLevel::TIERING,
         }
     }

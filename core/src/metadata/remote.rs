@@ -9,6 +9,7 @@ mod cut;
 mod heartbeat;
 mod keys;
 pub mod offline;
+mod stale;
 #[cfg(test)]
 mod tests;
 
@@ -16,6 +17,7 @@ pub(super) use codec::{put_manifest, put_owner, put_update};
 pub use cut::{CUT_PREFIX, CutEntry, CutHeader, CutId, KeptCuts, POINT_PREFIX, Position};
 pub use heartbeat::Heartbeat;
 pub use keys::{CHUNK_PREFIX, OWNER_PREFIX, partition_prefix};
+pub use stale::{Rollback, Stale, StaleCause};
 
 use super::{Metadata, MetadataRecord, PartitionId, RecordError};
 use sordini_btree::BTreeMap;
@@ -47,7 +49,7 @@ pub struct ChunkName {
     pub attempt: u64,
 }
 
-/// An object with whole batches, followed by a footer ([`crate::chunk`]).
+/// An object with whole batches, followed by a footer ([`crate::chunk`]), or a gap.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Chunk {
     /// Its name.
@@ -77,7 +79,7 @@ pub struct PendingMarker {
     pub is_aborted: bool,
 }
 
-/// The remote part of a partition. The chunks cover `start..end` without gaps or overlaps.
+/// The remote part of a partition. The chunks cover `start..end`, each offset once.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Manifest {
     /// The epoch of the only leader that may change it.
@@ -122,6 +124,8 @@ pub enum Change {
     Start { start: Offset },
     /// Tiering was turned off: all chunks go, and the log starts at its local start.
     Clear { start: Offset },
+    /// A merged or repaired chunk, or a gap, takes the place of the chunks with its offsets.
+    Replace { chunk: Chunk },
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -138,7 +142,42 @@ impl Remote {
     }
 }
 
+impl Chunk {
+    /// Whether it has no object, because an operator has given up its records. Readers pass over
+    /// its offsets.
+    pub fn is_gap(&self) -> bool {
+        self.bytes == 0 && self.footer_bytes == 0
+    }
+
+    /// The gap that replaces it. It expires when the chunk would have.
+    pub fn gap(&self) -> Chunk {
+        Chunk { bytes: 0, footer_bytes: 0, footer_crc: 0, ..*self }
+    }
+}
+
 impl Manifest {
+    /// The chunks that have an object.
+    pub fn objects(&self) -> impl Iterator<Item = &Chunk> {
+        self.chunks.iter().filter(|chunk| !chunk.is_gap())
+    }
+
+    /// Those that have none.
+    pub fn gaps(&self) -> impl Iterator<Item = &Chunk> {
+        self.chunks.iter().filter(|chunk| chunk.is_gap())
+    }
+
+    /// The chunk with this name, if it is listed and has an object.
+    pub fn object(&self, name: ChunkName) -> Option<&Chunk> {
+        self.chunks_from(name.base).first().filter(|chunk| chunk.name == name && !chunk.is_gap())
+    }
+
+    /// Turns the chunk that begins at `base`, if any, into a gap. That needs feature level 4.
+    pub fn skip(&mut self, base: Offset) {
+        if let Ok(at) = self.chunks.binary_search_by_key(&base, |chunk| chunk.name.base) {
+            self.chunks[at] = self.chunks[at].gap();
+        }
+    }
+
     /// The chunks from the one that has `offset` on.
     pub fn chunks_from(&self, offset: Offset) -> &[Chunk] {
         &self.chunks[self.chunks.partition_point(|chunk| chunk.next <= offset)..]
@@ -161,6 +200,12 @@ impl Manifest {
                 is_leader && *start > self.start && (is_current || *start <= self.end)
             }
             Change::Clear { start } => is_leader && is_current && *start >= self.start,
+            Change::Replace { chunk } => {
+                // It is accepted even if its records have expired, which makes its object garbage.
+                let ends = self.chunks.binary_search_by_key(&chunk.next, |old| old.next).is_ok();
+                let fits = chunk.name.base < chunk.next && (ends || chunk.next <= self.start);
+                is_leader && is_current && fits
+            }
         }
     }
 
@@ -183,8 +228,21 @@ impl Manifest {
                 return; // an upload in flight still continues the manifest
             }
             Change::Start { start } | Change::Clear { start } => self.restart(*start),
+            Change::Replace { chunk } if chunk.next <= self.start => {}
+            Change::Replace { chunk } => self.replace(*chunk),
         }
         self.changed_at = at;
+    }
+
+    /// A chunk within which the new one begins keeps its earlier offsets.
+    fn replace(&mut self, new: Chunk) {
+        let base = new.name.base;
+        let kept = self.chunks.partition_point(|old| old.name.base.max(self.start) < base);
+        let end = self.chunks.partition_point(|old| old.next <= new.next);
+        self.chunks.splice(kept..end, [new]);
+        if let Some(before) = self.chunks[..kept].last_mut() {
+            before.next = base;
+        }
     }
 
     fn restart(&mut self, start: Offset) {
@@ -250,8 +308,7 @@ impl Metadata {
     /// Whether no manifest lists a chunk, and none ever will. Outdated metadata err towards false.
     pub fn is_garbage(&self, place: PartitionId, name: ChunkName) -> bool {
         let manifest = self.manifest(place);
-        let listed = manifest.and_then(|manifest| manifest.chunks_from(name.base).first());
-        if listed.is_some_and(|chunk| chunk.name == name)
+        if manifest.and_then(|manifest| manifest.object(name)).is_some()
             && mutant!(O04, true, manifest.is_some_and(|m| m.start <= name.base))
         {
             return false;

@@ -11,6 +11,7 @@ const CLAIM: u8 = 0;
 const ADD: u8 = 1;
 const START: u8 = 2;
 const CLEAR: u8 = 3;
+const REPLACE: u8 = 14;
 
 pub fn put_owner(out: &mut BytesMut, owner: Owner) {
     [owner.cluster, owner.number, owner.bucket].into_iter().for_each(|n| out.put_u64(n));
@@ -24,6 +25,10 @@ pub fn put_update(out: &mut BytesMut, update: &Update) {
         Change::Claim { end } => (CLAIM, end),
         Change::Start { start } => (START, start),
         Change::Clear { start } => (CLEAR, start),
+        Change::Replace { chunk } => {
+            out.put_u8(REPLACE);
+            return put_chunk(out, chunk);
+        }
         Change::Add { chunk, epochs, markers } => {
             out.put_u8(ADD);
             put_chunk(out, chunk);
@@ -105,6 +110,7 @@ impl Reader<'_> {
             },
             START => Change::Start { start: self.offset()? },
             CLEAR => Change::Clear { start: self.offset()? },
+            REPLACE => Change::Replace { chunk: self.chunk()? },
             _ => return Err(self.damaged("kind of update")),
         };
         Ok(Update { place, epoch, seen, change })

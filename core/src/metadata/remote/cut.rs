@@ -4,7 +4,7 @@
 //! its own CRC, so a controller reads back the index without the credentials.
 
 use super::codec::{put_chunk, put_manifest};
-use super::{Chunk, ChunkName, Manifest};
+use super::{Chunk, ChunkName, Manifest, Rollback, Stale};
 use crate::metadata::records::Reader;
 use crate::metadata::{PartitionId, RecordError};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -76,6 +76,12 @@ pub struct CutEntry {
     pub decided: CleanPoint,
     /// The compaction that the leader's files had then.
     pub cleaned: CleanPoint,
+    /// Set if the partition could not be read for this cut.
+    pub stale: Option<Stale>,
+    /// Sorted by producer.
+    pub rollbacks: Vec<Rollback>,
+    /// The end of a transaction coordinator's log. Such an entry has no records.
+    pub decisions: Option<Offset>,
 }
 
 impl CutId {
@@ -155,9 +161,9 @@ impl Position {
 }
 
 impl CutEntry {
-    /// Its chunks with their keys, oldest first.
+    /// Its chunks with their keys, oldest first, without the gaps.
     pub fn objects(&self, place: PartitionId) -> impl Iterator<Item = (String, &Chunk)> {
-        let tiered = self.manifest.chunks.iter().map(move |chunk| (chunk.name.key(place), chunk));
+        let tiered = self.manifest.objects().map(move |chunk| (chunk.name.key(place), chunk));
         tiered.chain(self.tail.iter().map(move |chunk| (chunk.name.tail_key(place), chunk)))
     }
 
@@ -172,6 +178,7 @@ impl CutEntry {
         }
         out.put_u32(self.tail.len() as u32);
         self.tail.iter().for_each(|chunk| put_chunk(&mut out, chunk));
+        self.put_extension(&mut out);
         index.put_u32(out.len() as u32);
         index.put(out);
     }
@@ -187,9 +194,14 @@ impl CutEntry {
         let decided = CleanPoint { through: Offset(next()?), horizon: Offset(next()?) };
         let cleaned = CleanPoint { through: Offset(next()?), horizon: Offset(next()?) };
         let tail = (0..r.u32("number of chunks")?).map(|_| r.chunk()).collect::<Result<_, _>>()?;
+        let mut entry =
+            CutEntry { position, manifest, tail, decided, cleaned, ..CutEntry::default() };
+        if r.finish().is_err() {
+            entry.read_extension(&mut r)?;
+        }
         r.finish()?;
         index.advance(4 + len);
-        Ok((place, CutEntry { position, manifest, tail, decided, cleaned }))
+        Ok((place, entry))
     }
 }
 

@@ -25,7 +25,7 @@ fn change(metadata: &mut Metadata, epoch: u32, change: Change) -> bool {
 fn upload(metadata: &Metadata) -> (ChunkName, MetadataRecord) {
     let Manifest { epoch, end: base, .. } = *metadata.manifest(PLACE).unwrap();
     let name = ChunkName { base, owner: 1, seen: metadata.end(), attempt: 9 };
-    let chunk = Chunk { name, next: Offset(base.0 + 10), ..Chunk::default() };
+    let chunk = Chunk { name, next: Offset(base.0 + 10), bytes: 100, ..Chunk::default() };
     let epochs = EpochHistory::from_entries(vec![(epoch, base.0)]).unwrap();
     let markers = vec![PendingMarker { producer_id: 3, producer_epoch: 4, is_aborted: true }];
     (name, update(metadata, epoch, Change::Add { chunk, epochs, markers }))
