@@ -14,6 +14,9 @@ pub fn open(url: &str, is_read_only: bool, config: &[(String, String)]) -> Resul
     let uses_instance_metadata = key.is_some_and(|(_, on)| on.trim().eq_ignore_ascii_case("true"));
     let store =
         Store::open(url, &Options { is_read_only, uses_instance_metadata, ..Options::default() })?;
+    for (variable, why) in store.warnings() {
+        eprintln!("sordini: warning: {variable}: {why}");
+    }
     Ok(Box::new(move |request| store.execute(request)))
 }
 

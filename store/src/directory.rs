@@ -6,6 +6,7 @@
 
 use crate::failure;
 use crate::location::is_key;
+use crate::mount::Mount;
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use sordini_core::seam::store::{
@@ -24,11 +25,12 @@ const ATTEMPTS_MAX: usize = 64;
 
 pub(crate) struct Directory {
     root: PathBuf,
+    mount: Mount,
     is_read_only: bool,
 }
 
 impl Directory {
-    /// Only this creates the root. If it vanishes later, as with its mount, requests fail.
+    /// Only this creates the root. If it vanishes or is unmounted later, requests fail.
     pub fn open(root: &Path, is_read_only: bool) -> Result<Directory> {
         let root = std::path::absolute(root)?;
         if !is_read_only && !root.is_dir() {
@@ -37,14 +39,13 @@ impl Directory {
                 .and_then(|()| root.ancestors().take(missing + 1).try_for_each(sync))
                 .context("cannot create the directory; create it for this user, or name another")?;
         }
-        Ok(Directory { root, is_read_only })
+        Ok(Directory { mount: Mount::new(&root), root, is_read_only })
     }
 
     pub fn execute(&self, request: &StoreRequest) -> StoreResult {
-        if let Err(error) = fs::metadata(&self.root) {
-            let why = format!("{}: {error}; mount it, or correct the URL", self.root.display());
-            return Err(failure(StoreErrorKind::NotFound, why));
-        }
+        let lost = |kind, why: &str| failure(kind, format!("{}: {why}", self.root.display()));
+        let before = self.mount.check(&self.root);
+        let before = before.map_err(|why| lost(StoreErrorKind::Refused, &why))?;
         let (key, result) = match request {
             StoreRequest::Put { key, body } => (key, self.put(key, body, true)),
             StoreRequest::Create { key, body } => (key, self.put(key, body, false)),
@@ -52,11 +53,16 @@ impl Directory {
             StoreRequest::List { prefix, after } => (prefix, self.list(prefix, after.as_deref())),
             StoreRequest::Delete { key } => (key, self.delete(key)),
         };
+        if self.mount.check(&self.root) != Ok(before) {
+            let why = "it was unmounted or replaced during the request; check its file system";
+            return Err(lost(StoreErrorKind::Unknown, why));
+        }
+        let is_get = matches!(request, StoreRequest::Get { .. });
+        let is_create = matches!(request, StoreRequest::Create { .. });
         result.map_err(|error| {
             let (kind, remedy) = match error.kind() {
-                _ if is_absent(&error) => (StoreErrorKind::NotFound, ""),
-                ErrorKind::AlreadyExists => (StoreErrorKind::Exists, ""),
-                ErrorKind::UnexpectedEof => (StoreErrorKind::Refused, ""),
+                _ if is_get && is_absent(&error) => (StoreErrorKind::NotFound, ""),
+                ErrorKind::AlreadyExists if is_create => (StoreErrorKind::Exists, ""),
                 ErrorKind::PermissionDenied => (StoreErrorKind::Unknown, "; give this user access"),
                 ErrorKind::StorageFull => (StoreErrorKind::Unknown, "; free or add space"),
                 _ => (StoreErrorKind::Unknown, "; check its file system"),
@@ -106,11 +112,7 @@ impl Directory {
     fn get(&self, key: &str, at: u64, len: u64) -> io::Result<StoreOk> {
         let file = File::open(self.root.join(key))?;
         let size = Some(file.metadata()?).filter(|m| m.is_file()).ok_or(ErrorKind::NotFound)?.len();
-        if at >= size {
-            let why = format!("cannot read at byte {at} of {size}");
-            return Err(io::Error::new(ErrorKind::UnexpectedEof, why));
-        }
-        let mut bytes = vec![0; len.min(size - at) as usize];
+        let mut bytes = vec![0; len.min(size.saturating_sub(at)) as usize];
         file.read_exact_at(&mut bytes, at)?;
         Ok(StoreOk::Bytes(bytes.into()))
     }

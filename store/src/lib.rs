@@ -1,22 +1,21 @@
 //! The object store of tiered storage: an S3 bucket or a directory.
 //!
-//! A [`Store`] only moves bytes, and sends each request once. Retries, concurrency and checksums
+//! A [`Store`] only moves bytes. It sends each request once, and reports a success or a missing
+//! object only if the store has proved it. Retries, concurrency and the verification of what is read
 //! belong to its caller (`sordini_core::seam::store`).
 
 #![warn(missing_docs)]
 
-mod credentials;
-mod diagnosis;
 mod directory;
 mod location;
+mod mount;
 mod s3;
-mod variables;
 
 pub use location::Location;
 
 use anyhow::{Context, Result};
 use directory::Directory;
-use s3::Bucket;
+use s3::{Bucket, Variables};
 use sordini_core::seam::store::{
     StoreCompletion, StoreError, StoreErrorKind, StoreOp, StoreRequest, StoreResult,
 };
@@ -25,7 +24,6 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
-use variables::Variables;
 
 /// Requests that a directory works on at once, each on a thread.
 const DIRECTORY_REQUESTS_MAX: usize = 8;
@@ -59,6 +57,7 @@ pub struct Store {
     backend: Backend,
     is_read_only: bool,
     timeout: Duration,
+    warnings: BTreeMap<String, String>,
     runtime: Handle,
     _stop: oneshot::Sender<()>,
 }
@@ -78,9 +77,9 @@ impl Store {
 
     /// Like [`Store::open`], with a parsed URL.
     pub fn at(location: &Location, options: &Options) -> Result<Store> {
+        let variables = Variables::new(options.variables.clone());
         let backend = match location {
             Location::S3 { bucket, prefix } => {
-                let variables = Variables::new(options.variables.clone());
                 Bucket::open(bucket, prefix, &variables, options.uses_instance_metadata)
                     .map(|bucket| Backend::Bucket(bucket.into()))
             }
@@ -91,7 +90,21 @@ impl Store {
         let backend = backend.with_context(|| format!("cannot open {location}"))?;
         let (runtime, _stop) = start_thread().context("cannot start the object store's thread")?;
         let Options { is_read_only, timeout, .. } = *options;
-        Ok(Store { backend, is_read_only, timeout, runtime, _stop })
+        let warnings = variables.into_warnings();
+        Ok(Store { backend, is_read_only, timeout, warnings, runtime, _stop })
+    }
+
+    /// The variables that weaken security or have no effect, each with a sentence for the user.
+    pub fn warnings(&self) -> &BTreeMap<String, String> {
+        &self.warnings
+    }
+
+    /// Where the requests of a bucket go, and where its credentials come from, for people.
+    pub fn route(&self) -> Option<String> {
+        match &self.backend {
+            Backend::Bucket(bucket) => Some(bucket.route()),
+            Backend::Directory(..) => None,
+        }
     }
 
     /// Starts a request. `done` is called on the store's thread, at the latest after the timeout.

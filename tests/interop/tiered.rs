@@ -8,7 +8,7 @@ use crate::shell::{Shell, root, scratch};
 use crate::tiers::{
     CONSUME, CREATE, NO_PROXY, PRODUCE, await_offload, check, options, program, records,
 };
-use sordini_core::seam::store::{StoreOk, StoreRequest};
+use sordini_core::seam::store::{StoreErrorKind, StoreOk, StoreRequest};
 use sordini_store::{Options, Store};
 use std::process::{Child, Command};
 
@@ -35,10 +35,14 @@ impl SeaweedFs {
     }
 
     fn store(&self) -> Store {
+        self.store_at(URL)
+    }
+
+    fn store_at(&self, url: &str) -> Store {
         let variables =
             self.variables().into_iter().chain(NO_PROXY).map(|(name, to)| (name.into(), to.into()));
         let options = Options { variables: Some(variables.collect()), ..Options::default() };
-        Store::open(URL, &options).expect("it opens")
+        Store::open(url, &options).expect("it opens")
     }
 }
 
@@ -54,6 +58,33 @@ fn seaweedfs_keeps_the_contract() {
     let server = SeaweedFs::start();
     let store = server.store();
     sordini_sim::store::contract::run(&mut |request| store.execute(request));
+}
+
+#[test]
+fn seaweedfs_tells_empty_objects_from_missing_ones_and_from_a_missing_bucket() {
+    let server = SeaweedFs::start();
+    let (store, missing) = (server.store(), server.store_at("s3://missing/prefix"));
+    let get = |key: &str, at| StoreRequest::Get { key: key.into(), at, len: 9 };
+    let list = |after: Option<&str>| StoreRequest::List {
+        prefix: "t/".into(),
+        after: after.map(String::from),
+    };
+    // It lists the last one first.
+    let keys = ["t/a-b/c", "t/a.txt", "t/a/z"].map(String::from);
+    for (key, body) in keys.iter().zip(["", "x", "<html><body>x</body></html>"]) {
+        let put = StoreRequest::Put { key: key.clone(), body: vec![body.into()] };
+        assert_eq!(store.execute(put), Ok(StoreOk::Done));
+    }
+    for (key, at, bytes) in [(0, 0, ""), (0, 5, ""), (1, 1, ""), (1, 5, ""), (2, 0, "<html><bo")] {
+        assert_eq!(store.execute(get(&keys[key], at)), Ok(StoreOk::Bytes(bytes.into())));
+    }
+    assert_eq!(store.execute(list(None)), Ok(StoreOk::Keys { keys: keys.into(), has_more: false }));
+    store.execute(list(Some("t/a/z"))).expect("a listing");
+    assert_eq!(store.execute(get("t/b", 0)).map_err(|e| e.kind), Err(StoreErrorKind::NotFound));
+    for request in [get("t/b", 0), list(None), StoreRequest::Delete { key: "t/b".into() }] {
+        let result = missing.execute(request.clone()).map_err(|error| error.kind);
+        assert_eq!(result, Err(StoreErrorKind::Refused), "{request:?}");
+    }
 }
 
 #[test]

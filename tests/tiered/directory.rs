@@ -73,6 +73,49 @@ fn nothing_is_written_if_read_only_outside_the_root_or_after_its_loss() {
     assert_eq!(kind(&reader, StoreRequest::Delete { key: "a".into() }), StoreErrorKind::Refused);
     assert_eq!(kind(&writer, put("../a")), StoreErrorKind::Refused);
     fs::remove_dir(&root).expect("it is empty");
-    assert_eq!(kind(&writer, put("a/b")), StoreErrorKind::NotFound);
+    assert_eq!(kind(&writer, put("a/b")), StoreErrorKind::Refused);
     assert!(files(dir.path()).is_empty());
+}
+
+#[test]
+fn an_unmounted_directory_is_not_an_empty_one() {
+    let dir = scratch();
+    let (root, away) = (dir.path().join("store"), dir.path().join("away"));
+    let store = open(&root, false);
+    store.execute(put("a/b")).expect("a put");
+    let assert_refused = || {
+        let get = StoreRequest::Get { key: "a/b".into(), at: 0, len: 1 };
+        let list = StoreRequest::List { prefix: "a/".into(), after: None };
+        for request in [put("a/c"), get, list, StoreRequest::Delete { key: "a/b".into() }] {
+            let error = store.execute(request).expect_err("a failure");
+            assert!(error.kind == StoreErrorKind::Refused && error.detail.contains("mount it"));
+        }
+    };
+    fs::rename(&root, &away).expect("renamed");
+    assert_refused();
+    fs::create_dir(&root).expect("its mount point");
+    assert_refused();
+    assert!(files(&root).is_empty());
+
+    // A new mount has another identity, and is known by its claims.
+    fs::rename(away.join("a"), root.join("a")).expect("renamed");
+    fs::create_dir(root.join("owner")).expect("created");
+    assert_eq!(list(&store), ["a/b"]);
+}
+
+#[test]
+fn an_empty_file_has_no_bytes_and_foreign_files_are_skipped() {
+    let root = scratch();
+    let store = open(root.path(), false);
+    store.execute(StoreRequest::Put { key: "a/empty".into(), body: Vec::new() }).expect("a put");
+    for name in ["a/two words", "a/\u{1}", "a/ü"] {
+        fs::write(root.path().join(name), "foreign").expect("written");
+    }
+    assert_eq!(list(&store), ["a/empty"]);
+    for at in [0, 7] {
+        let read = store.execute(StoreRequest::Get { key: "a/empty".into(), at, len: u64::MAX });
+        assert_eq!(read, Ok(StoreOk::Bytes("".into())));
+    }
+    let below_a_file = store.execute(put("a/empty/b")).expect_err("it is no directory");
+    assert_eq!(below_a_file.kind, StoreErrorKind::Unknown);
 }

@@ -1,12 +1,15 @@
 //! Credentials and errors of the adapter for `s3://`, against a scripted server on loopback.
 
+mod responses;
+mod settings;
+
 use crate::certificates::path;
 use crate::shell::scratch;
 use crate::tiers::NO_PROXY;
 use sordini_core::seam::store::{StoreErrorKind, StoreOp, StoreRequest};
 use sordini_store::{Options, Store};
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::sync::mpsc::{Receiver, channel};
 
@@ -27,18 +30,27 @@ fn listen() -> (TcpListener, String) {
 
 /// Sends these responses in turn. Returns its endpoint, and the head of each request.
 fn serve(responses: &[(u16, &str)]) -> (String, Receiver<String>) {
+    serve_with_headers(&Vec::from_iter(responses.iter().map(|(status, body)| (*status, "", *body))))
+}
+
+/// The same, with a header on each line of the second part.
+fn serve_with_headers(responses: &[(u16, &str, &str)]) -> (String, Receiver<String>) {
     let ((listener, endpoint), (sender, heads)) = (listen(), channel());
-    let format = |(status, body): &(u16, &str)| {
-        let length = body.len();
-        format!(
-            "HTTP/1.1 {status} -\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}"
-        )
+    let format = |(status, headers, body): &(u16, &str, &str)| {
+        let (mut head, length) = (format!("HTTP/1.1 {status} -\r\n"), body.len());
+        head.extend(headers.lines().flat_map(|line| [line, "\r\n"]));
+        format!("{head}Connection: close\r\nContent-Length: {length}\r\n\r\n{body}")
     };
     let responses: Vec<String> = responses.iter().map(format).collect();
     std::thread::spawn(move || {
         for (response, mut stream) in responses.iter().zip(listener.incoming().flatten()) {
-            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
-            _ = sender.send(lines.take_while(|line| !line.is_empty()).collect());
+            let mut reader = BufReader::new(&stream);
+            let lines = reader.by_ref().lines().map_while(Result::ok);
+            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
+            // A close with an unread body would reset the connection.
+            let length = head.iter().find_map(|l| l.strip_prefix("content-length: ")?.parse().ok());
+            _ = reader.read_exact(&mut vec![0; length.unwrap_or(0)]);
+            _ = sender.send(head.join("\n"));
             _ = stream.write_all(response.as_bytes());
         }
     });
@@ -142,12 +154,15 @@ fn roles_come_from_their_services() {
 
 #[test]
 fn a_failed_request_is_sent_once_and_explained_without_the_response_body() {
-    use StoreErrorKind::{Exists, NotFound, Refused, Unknown};
+    use StoreErrorKind::{Exists, Refused, Unknown};
     for (status, code, kind, remedy) in [
         (301, "PermanentRedirect", Refused, "set AWS_REGION"),
         (403, "SignatureDoesNotMatch", Refused, "correct the credentials"),
+        (400, "BadDigest", Refused, "check the network"),
+        (400, "KMS.DisabledException", Refused, "KMS key is enabled"),
+        (403, "InvalidObjectState", Refused, "is archived"),
         (403, "AccessDenied", Refused, "allow s3:PutObject"),
-        (404, "NoSuchBucket", NotFound, "create the bucket"),
+        (404, "NoSuchBucket", Refused, "create the bucket"),
         (409, "ConditionalRequestConflict", Refused, "Conflict"),
         (412, "PreconditionFailed", Exists, "412"),
         (503, "SlowDown", Unknown, "throttling"),
