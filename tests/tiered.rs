@@ -1,6 +1,7 @@
 //! Tiered storage on a directory. `tests/interop/tiered.rs` has a real S3 server.
 
 mod directory;
+mod plugins;
 mod s3;
 
 use crate::broker::Broker;

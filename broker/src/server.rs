@@ -97,7 +97,7 @@ impl Bound {
             tracing::warn!("{key}: {why}");
         }
         let (config, certificates) = settings.verify().map_err(|why| given.locate(why))?;
-        let store = StoreChoice::new(&settings, &config, &builder.layout.store);
+        let store = StoreChoice::new(&given, &settings, &config, &builder.layout.store);
         let store = store.map_err(|why| given.locate(why))?;
         let mut joined = None;
         let peers = match &settings.membership {

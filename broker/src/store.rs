@@ -8,7 +8,7 @@ mod adapter;
 #[cfg(feature = "tiered")]
 mod probe;
 
-use crate::config::{ConfigError, Membership, Settings, StoreReport};
+use crate::config::{ConfigError, Membership, Properties, Settings, StoreReport};
 use anyhow::{Context, Result, ensure};
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::remote::RemoteSettings;
@@ -60,11 +60,29 @@ impl DefaultStore {
         let path = std::path::absolute(path)?;
         Ok(format!("file://{}", path.to_str().context("the default is not UTF-8; set the key")?))
     }
+
+    /// Whoever has configured a plugin believes that history leaves the disk. It is only a warning
+    /// if the node must still reach what it has stored here, or is one for development.
+    fn beside_plugin(&self, key: &str, url: &str, settings: &Settings) -> Result<String> {
+        let cause = format!("{key} is for a plugin of Kafka, and has no effect");
+        let is_new = matches!(self, DefaultStore::Own) && !settings.data.join(DIRECTORY).is_dir();
+        ensure!(
+            !is_new,
+            "it is not set, and {cause}, so history would stay in this node's data directory. Set \
+             it to s3://BUCKET/PREFIX, or to {url} if that is intended"
+        );
+        Ok(format!(
+            "It is not set, and {cause}: history stays on this machine, in {url}. To move it, stop \
+             the node, copy that directory to a bucket, and set this key to s3://BUCKET/PREFIX."
+        ))
+    }
 }
 
 /// A valid URL, for which there are credentials.
 pub struct StoreChoice {
     pub url: String,
+    /// Keys and variables that may not do what was meant, each with the reason.
+    pub warnings: Vec<(String, String)>,
     remote: RemoteSettings,
 }
 
@@ -72,15 +90,18 @@ impl StoreChoice {
     /// None if tiered storage is disabled. It sends no request, since a node must start during an
     /// outage of its store.
     pub fn new(
+        given: &Properties,
         settings: &Settings,
         config: &BrokerConfig,
         default: &DefaultStore,
     ) -> Result<Option<StoreChoice>, ConfigError> {
         let choose = || {
             let url = config.remote.url.clone().map_or_else(|| default.url(settings), Ok)?;
-            // A read-only store creates no directory.
-            adapter::open(&url, &RemoteSettings { is_read_only: true, ..config.remote.clone() })?;
-            anyhow::Ok(StoreChoice { url, remote: config.remote.clone() })
+            let mut warnings = adapter::check(&url, &config.remote)?;
+            if let Some(key) = given.plugin.as_ref().filter(|_| config.remote.url.is_none()) {
+                warnings.push((URL.into(), default.beside_plugin(key, &url, settings)?));
+            }
+            anyhow::Ok(StoreChoice { url, warnings, remote: config.remote.clone() })
         };
         let key = if cfg!(feature = "tiered") { URL } else { ENABLE };
         let chosen = config.remote.is_enabled.then(choose).transpose();
@@ -89,6 +110,9 @@ impl StoreChoice {
 
     pub fn open(&self) -> Result<Arc<dyn ObjectStore>> {
         tracing::info!(url = self.url, read_only = self.remote.is_read_only, "tiered storage");
+        for (key, why) in &self.warnings {
+            tracing::warn!("{key}: {why}");
+        }
         adapter::open(&self.url, &self.remote).context(URL)
     }
 

@@ -5,6 +5,7 @@ mod jaas_file;
 pub(crate) mod listeners;
 pub(crate) mod membership;
 pub(crate) mod peers;
+mod plugin_keys;
 mod ports;
 mod properties;
 mod protocols;
@@ -64,16 +65,17 @@ fn validate(file: &Path, overrides: &Overrides) -> Result<(ConfigReport, Option<
         outcomes.insert(key.clone(), ("warning", why.clone()));
     }
     let mut errors = std::mem::take(&mut given.invalid);
-    let (mut ports, mut store) = (None, None);
+    let (mut ports, mut store) = (None, None::<StoreChoice>);
     match Settings::new(&given.keys, overrides) {
         Err(invalid) => errors.push(invalid),
         Ok(settings) => {
             let verified = settings.verify().and_then(|(config, _)| {
                 jwks::check(&config).blame("")?;
-                StoreChoice::new(&settings, &config, &Default::default())
+                StoreChoice::new(&given, &settings, &config, &Default::default())
             });
             errors.extend(verified.map(|choice| store = choice).err());
-            for (key, why) in &settings.warnings {
+            let of_store = store.iter().flat_map(|store| &store.warnings);
+            for (key, why) in settings.warnings.iter().chain(of_store) {
                 outcomes.insert(key.clone(), ("warning", why.clone()));
             }
             ports = Some(settings.ports());

@@ -1,7 +1,7 @@
 //! The properties of a broker, from its file and overrides, each validated on its own.
 
 use super::peers::Peers;
-use super::{client_keys, jaas_file, providers, spelling};
+use super::{client_keys, jaas_file, plugin_keys, providers, spelling};
 use crate::builder::Layout;
 use anyhow::{Result, anyhow};
 use sordini_client::Address;
@@ -105,6 +105,8 @@ pub struct Properties {
     pub skipped: Vec<String>,
     /// The invalid keys.
     pub invalid: Vec<ConfigError>,
+    /// A key that configures a plugin of Kafka's tiered storage.
+    pub plugin: Option<String>,
     file: PathBuf,
     /// The line of each key in that file, unless an option overrides it.
     lines: BTreeMap<String, usize>,
@@ -136,6 +138,11 @@ impl Properties {
             raw.insert("node.id".into(), node.to_string());
         }
         let jaas_file = raw.remove(jaas_file::KEY);
+        let of_plugins = plugin_keys::take(&mut raw);
+        given.plugin = plugin_keys::witness(&raw, &of_plugins);
+        given
+            .warnings
+            .extend(of_plugins.into_iter().map(|key| (key, plugin_keys::NO_EFFECT.into())));
         let (of_clients, raw): (Keys, Keys) =
             raw.into_iter().partition(|(key, _)| client_keys::is_of_client(key));
         for (key, value) in &raw {

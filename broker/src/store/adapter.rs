@@ -10,7 +10,18 @@ use std::fmt;
 use std::sync::Arc;
 
 pub fn open(url: &str, remote: &RemoteSettings) -> Result<Arc<dyn ObjectStore>> {
-    Ok(Arc::new(Adapter(Store::open(url, &options(remote))?)))
+    let store = Store::open(url, &options(remote))?;
+    if let Some(route) = store.route() {
+        tracing::info!("the object store is at {route}");
+    }
+    Ok(Arc::new(Adapter(store)))
+}
+
+/// Validates the URL and the variables, and returns the warnings about those.
+pub fn check(url: &str, remote: &RemoteSettings) -> Result<Vec<(String, String)>> {
+    // A read-only store creates no directory.
+    let store = Store::open(url, &Options { is_read_only: true, ..options(remote) })?;
+    Ok(store.warnings().clone().into_iter().collect())
 }
 
 pub fn options(remote: &RemoteSettings) -> Options {

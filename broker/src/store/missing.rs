@@ -12,6 +12,10 @@ pub fn open(_: &str, _: &RemoteSettings) -> Result<Arc<dyn ObjectStore>> {
     bail!(MISSING)
 }
 
+pub fn check(_: &str, _: &RemoteSettings) -> Result<Vec<(String, String)>> {
+    bail!(MISSING)
+}
+
 pub fn probe(_: &str, _: &RemoteSettings) -> Result<String> {
     bail!(MISSING)
 }
