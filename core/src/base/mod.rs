@@ -9,6 +9,7 @@ mod record;
 pub(crate) mod replica_set;
 pub mod rows;
 pub(crate) mod scan;
+pub mod store_status;
 
 pub use condition::Condition;
 pub use identity::{DirectoryId, Incarnation};

@@ -8,8 +8,10 @@ mod leader;
 mod owner;
 mod sweep;
 mod upload;
+mod verdict;
 
 use crate::base::scan::Periodic;
+use crate::base::store_status::Finding;
 use crate::context::{Context, Local, Stage, TurnContext};
 use crate::metadata::{MetadataRecord, PartitionId};
 use crate::peers::frame::CutMessage;
@@ -163,6 +165,11 @@ impl Tiering {
     /// A partition may have objects that its manifest does not list.
     pub fn note_garbage(&mut self, place: PartitionId) {
         self.sweeper.note(place);
+    }
+
+    /// What this node knows to be wrong with the objects of partitions.
+    pub fn findings(&self, _replicas: &Replicas) -> Vec<Finding> {
+        Vec::new()
     }
 
     /// Whether this node has recently seen the cluster's claim in the store.

@@ -4,7 +4,8 @@
 //! partition's objects after a deletion, and all objects after its election and periodically.
 
 use super::Warning;
-use super::cuts::{Cuts, Verdict};
+use super::cuts::Cuts;
+use super::verdict::{Verdict, judge};
 use crate::context::Context;
 use crate::metadata::PartitionId;
 use crate::metadata::remote::{CHUNK_PREFIX, CUT_PREFIX, partition_prefix};
@@ -105,7 +106,7 @@ impl Sweeper {
                     return self.full_due = Mono(0);
                 };
                 keys.retain(|key| {
-                    let verdict = schedule.judge(&replicas.metadata, key);
+                    let verdict = judge(&replicas.metadata, cx.local, schedule, key);
                     if let Verdict::Hold(place) = verdict {
                         self.held.insert(partition_prefix(place));
                     }

@@ -248,7 +248,7 @@ fn begin(
             return None;
         }
     }
-    let (seen, attempt) = (replicas.metadata.end(), cx.rng.next_u64());
+    let (seen, attempt) = (replicas.metadata.end(), owner.attempt(cx.rng.next_u64()));
     let mut reading = Reading {
         name: ChunkName { base, owner: owner.number, seen, attempt },
         epoch: partition.epoch(),

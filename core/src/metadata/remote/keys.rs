@@ -10,6 +10,8 @@ use sordini_wire::primitive::Uuid;
 pub const CHUNK_PREFIX: &str = "topics/";
 /// The prefix of the claims.
 pub const OWNER_PREFIX: &str = "owner/";
+/// The upper half of an [`Owner::cluster`] whose lower half is in the name of every upload.
+const SIGNS_UPLOADS: u64 = 0x7369_676e;
 
 /// The prefix of a partition's chunks.
 pub fn partition_prefix((topic, index): PartitionId) -> String {
@@ -38,6 +40,27 @@ impl ChunkName {
 impl Owner {
     /// An upper bound of the size of its object.
     pub const BYTES_MAX: u64 = 256;
+
+    /// An [`Owner::cluster`] that signs its uploads. It needs feature level 4, since earlier
+    /// releases do not sign theirs.
+    pub fn signing_identity(random: u64) -> u64 {
+        SIGNS_UPLOADS << 32 | random >> 32
+    }
+
+    /// What tells its chunks from those of another cluster that has the same number.
+    pub fn signature(&self) -> Option<u64> {
+        (self.cluster >> 32 == SIGNS_UPLOADS).then_some(self.cluster & u64::from(u32::MAX))
+    }
+
+    /// The [`ChunkName::attempt`] of a new chunk or tail.
+    pub fn attempt(&self, random: u64) -> u64 {
+        self.signature().map_or(random, |signature| signature << 32 | random >> 32)
+    }
+
+    /// Whether a node began this upload under this claim.
+    pub fn has_written(&self, name: ChunkName) -> bool {
+        name.owner == self.number && self.signature().is_none_or(|own| own == name.attempt >> 32)
+    }
 
     /// The key of the claim with this number.
     pub fn key(number: u64) -> String {

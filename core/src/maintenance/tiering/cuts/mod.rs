@@ -21,7 +21,7 @@ mod tail;
 mod uploader;
 mod writer;
 
-pub(super) use schedule::Verdict;
+pub(super) use schedule::Schedule;
 
 use super::{Output, Uploads};
 use crate::context::Context;
@@ -33,7 +33,6 @@ use crate::replicas::remote::CutTask;
 use crate::seam::store::StoreResult;
 use crate::seam::{DiskResult, NodeId};
 use responder::Responder;
-use schedule::Schedule;
 use sordini_btree::BTreeMap;
 use sordini_log::{Epoch, LogId, Mono};
 use uploader::Uploader;

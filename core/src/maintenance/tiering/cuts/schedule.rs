@@ -16,21 +16,11 @@ use crate::replicas::remote::{CutTask, Purpose};
 use crate::seam::store::{StoreRequest, StoreResult};
 use sordini_log::{Epoch, Mono};
 use sordini_marks::Mark;
-use sordini_mutant::mutant;
 
 /// The longest pause of commits at first, and after attempts for which that was too short, ms.
 const PAUSE_MS: (u64, u64) = (500, 4000);
 /// The least and the most time between two heartbeats, ms.
 const HEARTBEAT_MS: (u64, u64) = (1000, 30_000);
-
-/// What becomes of a listed object.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
-    Keep,
-    /// Only a cut may still need this chunk of a manifest.
-    Hold(PartitionId),
-    Delete,
-}
 
 /// See the module.
 #[derive(Clone, Debug)]
@@ -105,6 +95,11 @@ impl Schedule {
         owner: Option<Owner>,
         out: &mut Vec<Output>,
     ) -> bool {
+        // The cluster has moved to another store.
+        let claim = replicas.metadata.store_owner().unwrap_or_default().number;
+        if self.attempt.take_if(|attempt| attempt.id.owner != claim).is_some() {
+            (self.proposal, self.number) = (None, self.number + 1);
+        }
         if self.heartbeat_due <= cx.now() {
             self.heartbeat(replicas, cx, owner.is_some());
         }
@@ -158,32 +153,14 @@ impl Schedule {
         }
     }
 
-    /// Decides on a key that a listing has found.
-    pub fn judge(&self, metadata: &Metadata, key: &str) -> Verdict {
-        let (owner, kept) =
-            (metadata.store_owner().unwrap_or_default(), &metadata.kept_cuts().cuts);
-        // Until a restored cluster has a cut, those of its predecessor are the only ones.
-        let is_restored = owner.number > 1 && kept.is_empty() && self.count > 0;
-        let has_ended = |id| id < CutId { owner: owner.number, number: self.number };
-        let is_garbage = if let Some((place, name)) = ChunkName::parse(key) {
-            let is_unlisted = metadata.is_garbage(place, name);
-            let is_named = || mutant!(O07, self.names(metadata, place, name), false);
-            if is_unlisted && (is_restored || is_named()) {
-                return Verdict::Hold(place);
-            }
-            is_unlisted
-        } else if let Some((place, name)) = ChunkName::parse_tail(key) {
-            has_ended(CutId { owner: name.owner, number: name.seen.0 })
-                && !self.names(metadata, place, name)
-        } else {
-            CutId::parse(key).is_some_and(|id| has_ended(id) && kept.iter().all(|cut| cut.id != id))
-        };
-        if is_garbage && !is_restored { Verdict::Delete } else { Verdict::Keep }
+    /// Whether an attempt with this number can no longer become a kept cut.
+    pub fn has_ended(&self, number: u64) -> bool {
+        number < self.number
     }
 
     /// Whether a kept or running cut may name a chunk. Only the newest keeps a deleted topic: a
     /// restore could not tell its missing objects from damage.
-    fn names(&self, metadata: &Metadata, place: PartitionId, name: ChunkName) -> bool {
+    pub fn names(&self, metadata: &Metadata, place: PartitionId, name: ChunkName) -> bool {
         let has = |chunks: &[Chunk]| chunks.binary_search_by_key(&name, |c| c.name).is_ok();
         let names = |index: &Index| {
             index.get(&place).is_some_and(|entry| has(&entry.manifest.chunks) || has(&entry.tail))

@@ -168,7 +168,7 @@ impl Uploader {
         if uploads.is_pending(log) || partition.is_tiered() && !partition.has_claimed() {
             return None;
         }
-        let (owner, attempt) = (owner.number, cx.rng.next_u64());
+        let (owner, attempt) = (owner.number, owner.attempt(cx.rng.next_u64()));
         let name = ChunkName { base: from, owner, seen: Offset(cut), attempt };
         let mut reader = LogReader::new(replicas.storage(), log);
         reader.skip_to(from);
