@@ -6,7 +6,7 @@ use std::path::Path;
 /// Lowest first, with whether the modules of a layer may import each other.
 const LAYERS: [(&str, bool); 9] = [
     ("base caps counts digest limits pattern validation", true),
-    ("acl auth config metadata quota seam", true),
+    ("acl audit auth config metadata quota seam", true),
     (
         "chunk context fetch group introduction offsets partition partition_answers peers \
          response session share telemetry txn waits",

@@ -6,6 +6,7 @@
 
 mod acls;
 mod answers;
+mod audit;
 mod backup;
 mod bench;
 mod broker;

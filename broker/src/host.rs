@@ -1,5 +1,6 @@
 //! The production [`Host`]: real files, the system clocks and the log.
 
+use crate::audit::AuditLog;
 use crate::jwks::Refetch;
 use sordini_core::seam::{Completion, Fact, FileSlice, Mono, Now, Wall};
 use sordini_disk::{FileReader, RealDisk};
@@ -22,11 +23,12 @@ pub struct DiskHost {
     rejected: (Instant, u32),
     /// Requests a JWKS refresh when a token names an unknown key.
     pub refetch: Refetch,
+    audit: AuditLog,
 }
 
 impl DiskHost {
     /// `started` is the origin of the monotonic clock.
-    pub fn new(disk: RealDisk, started: Instant) -> DiskHost {
+    pub fn new(disk: RealDisk, started: Instant, audit: AuditLog) -> DiskHost {
         DiskHost {
             reader: disk.reader(),
             disk,
@@ -34,6 +36,7 @@ impl DiskHost {
             read_only: false,
             rejected: (started, 0),
             refetch: Refetch::default(),
+            audit,
         }
     }
 
@@ -90,6 +93,10 @@ impl Host for DiskHost {
 
     fn read(&mut self, slice: &FileSlice, len: u32, reply: ReadReply) {
         self.reader.read_checked(slice.file.clone(), slice.at, slice.len, len, reply);
+    }
+
+    fn certificate_refused(&mut self, peer: std::net::SocketAddr, why: &str) {
+        self.audit.failed_login(peer.ip(), "TLS", why);
     }
 
     fn fact(&mut self, fact: Fact) {

@@ -16,6 +16,7 @@
 
 #![warn(missing_docs)]
 
+pub mod audit;
 mod builder;
 mod certificates;
 mod checkpoint_request;

@@ -1,5 +1,6 @@
 //! What services in the broker's process, such as an HTTP server, get of a running broker.
 
+use crate::audit::AuditLog;
 use crate::certificates::Certificates;
 use crate::in_process::InProcess;
 use crate::inter_broker::InterBroker;
@@ -35,6 +36,7 @@ pub struct Monitor {
     /// The certificates of its listeners.
     pub certificates: Arc<Certificates>,
     waker: LoopWaker,
+    audit: AuditLog,
 }
 
 impl Monitor {
@@ -61,7 +63,13 @@ impl Monitor {
             is_secured: setup.is_secured,
             certificates: setup.certificates.clone(),
             waker: setup.waker.clone(),
+            audit: setup.audit.clone(),
         }
+    }
+
+    /// The broker's audit log, for what a service decides without a broker.
+    pub fn audit(&self) -> &AuditLog {
+        &self.audit
     }
 
     /// Calls `hook` on the event loop when the broker is told to shut down. The broker goes on

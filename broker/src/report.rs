@@ -3,6 +3,7 @@
 //! The event loop builds a report itself, a few rows per turn, so that no client waits for it.
 //! While one is pending, the machine's deadline keeps the loop turning.
 
+use crate::audit::TopicWriter;
 use crate::cluster_log::ClusterLog;
 use crate::readiness::Gate;
 pub use crate::stages::Stages;
@@ -227,6 +228,7 @@ pub(crate) struct Reporting<M> {
     sampler: Sampler,
     events: EventCounts,
     observers: Option<(Gate, ClusterLog)>,
+    audit: TopicWriter,
     /// The current size of the file system, and what the machine was told last.
     disk_size: (Arc<AtomicU64>, u64),
 }
@@ -237,6 +239,7 @@ impl<M: HasShard> Reporting<M> {
         machine: M,
         channel: Option<Arc<ReportChannel>>,
         observers: Option<(Gate, ClusterLog)>,
+        audit: TopicWriter,
     ) -> Reporting<M> {
         let (open, syncs, groups) = (None, Times::default(), VecDeque::new());
         Reporting {
@@ -248,6 +251,7 @@ impl<M: HasShard> Reporting<M> {
             sampler: Sampler::default(),
             events: EventCounts::default(),
             observers,
+            audit,
             disk_size: Default::default(),
         }
     }
@@ -272,6 +276,8 @@ impl<M: HasShard> Reporting<M> {
         }
         out.facts.iter().for_each(|fact| self.events.add(fact));
         let shard = self.machine.shard();
+        // Before the effects of this turn leave, so that no change commits without its event.
+        shard.audit_events().iter().for_each(|event| self.audit.log.record(event.clone()));
         let Some((gate, log)) = &mut self.observers else { return };
         gate.update(shard.readiness());
         if log.is_due(now.mono) {

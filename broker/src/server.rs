@@ -3,6 +3,7 @@
 //! The steps are ordered so that a failure leaves no trace: configuration, ports, data directory.
 //! Clients can connect once the ports are bound, and are served when recovery has finished.
 
+use crate::audit::{AuditLog, TopicWriter};
 use crate::builder::Builder;
 use crate::certificates::Certificates;
 use crate::cluster_log::ClusterLog;
@@ -75,6 +76,7 @@ pub(crate) struct Setup {
     pub is_secured: bool,
     pub status: StatusCell,
     pub reports: Arc<ReportChannel>,
+    pub audit: AuditLog,
     /// Set for the nodes of a test broker.
     pub router: Option<Router>,
 }
@@ -149,6 +151,7 @@ impl Bound {
         let setup = Setup {
             is_secured: config.authorizer.is_some() || !is_open,
             roster: roster.filter(|_| !matches!(settings.membership, Membership::Named(_))),
+            audit: AuditLog::new(config.node_id.0, config.has_audit_topic),
             builder,
             config,
             options,
@@ -339,17 +342,20 @@ impl Server {
         let commits = CommitTimes::default();
         let times = commits.clone();
         disk.time_commits(Box::new(move |write, sync| times.add(write, sync)));
-        let mut host = DiskHost::new(disk, setup.started);
+        let mut host = DiskHost::new(disk, setup.started, setup.audit.clone());
         let (gate, log) = (setup.gate(on_ready), ClusterLog::new(setup.options.peers.clone()));
         host.refetch = jwks::follow(&setup.config, &setup.waker)?;
         setup.certificates.watch()?;
         let _polling = checkpoint_request::follow(&setup.data, &setup.waker)?;
         let machine = setup.machine_setup(seed()?);
+        let audit = TopicWriter::start(&setup)?;
+        // The writer asks the event loop whether its topic exists.
+        let reports = reports.or(setup.config.has_audit_topic.then(|| setup.reports.clone()));
         let (shard, waker, options) = (setup.shard(&machine), setup.waker, setup.options);
         let size = sordini_net::Host::disk(&mut host).size();
         let exit = match &setup.builder.recording {
             None => {
-                let mut machine = Reporting::new(shard, reports, Some((gate, log)))
+                let mut machine = Reporting::new(shard, reports, Some((gate, log)), audit)
                     .following(size)
                     .timing(commits);
                 sordini_net::run(&mut machine, &mut host, listeners, waker, options)
@@ -357,7 +363,7 @@ impl Server {
             Some(recording) => {
                 let file = RecordingFile::create(&recording.path)?;
                 let recorder = Recorder::new(shard, &machine, file, recording.max_bytes);
-                let mut machine = Reporting::new(recorder, reports, Some((gate, log)))
+                let mut machine = Reporting::new(recorder, reports, Some((gate, log)), audit)
                     .following(size)
                     .timing(commits);
                 sordini_net::run(&mut machine, &mut host, listeners, waker, options)

@@ -4,6 +4,7 @@
 //! this node, and through the inter-broker listener or the same one on the others. So the brokers
 //! enforce ACLs and quotas themselves, and the service cannot do more than its caller.
 
+use crate::audit::AuditLog;
 use crate::certificates::{Certificates, HTTP};
 use crate::in_process::InProcess;
 use crate::inter_broker::InterBroker;
@@ -40,6 +41,7 @@ pub struct Users {
     connector: InProcess,
     reports: Arc<ReportChannel>,
     certificates: Arc<Certificates>,
+    audit: AuditLog,
 }
 
 /// A user whose credentials the broker has accepted.
@@ -80,6 +82,7 @@ impl Users {
             connector: InProcess::new(setup),
             reports: setup.reports.clone(),
             certificates: setup.certificates.clone(),
+            audit: setup.audit.clone(),
         }
     }
 
@@ -103,6 +106,9 @@ impl Users {
         trust: &Security,
     ) -> Result<Option<User>> {
         let methods = self.methods_for(credentials)?;
+        if methods.is_empty() {
+            self.audit.failed_login(host, HTTP, "no SASL mechanism takes these credentials");
+        }
         for &(listener, mechanism) in &methods {
             let security = self.security((listener, mechanism), credentials, trust)?;
             let mut connector =

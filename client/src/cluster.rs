@@ -52,6 +52,7 @@ pub(crate) struct Dialer {
     security: Security,
     /// The broker that has advertised the nodes.
     entry: Address,
+    origin: Option<(std::net::IpAddr, u64)>,
 }
 
 impl Dialer {
@@ -65,6 +66,10 @@ impl Dialer {
             }
             (None, Bootstrap::Servers(_)) => Connection::open(address, security, wait),
         };
+        let opened = opened.map(|mut opened| {
+            opened.origin = self.origin;
+            opened
+        });
         opened.map_err(|error| {
             // Then the address is not the cause.
             if connector.is_some() || error.is::<AuthenticationFailed>() || is_untrusted(&error) {
@@ -230,6 +235,12 @@ impl Cluster {
         Ok(())
     }
 
+    /// Tells Sordini's audit log that the following requests serve an HTTP request, given by its
+    /// caller's address and a number. Other brokers ignore that.
+    pub fn set_origin(&mut self, origin: Option<(std::net::IpAddr, u64)>) {
+        self.open.values_mut().chain([&mut self.entry]).for_each(|open| open.origin = origin);
+    }
+
     /// Drops the connections that brokers have closed while this client was idle. Returns false
     /// if the bootstrap connection is one of them.
     pub fn drop_closed(&mut self) -> bool {
@@ -248,7 +259,12 @@ impl Cluster {
 
     pub(crate) fn dialer(&self) -> Dialer {
         let (bootstrap, security) = (self.bootstrap.clone(), self.config.security.clone());
-        Dialer { bootstrap, security, entry: self.entry.address().clone() }
+        Dialer {
+            bootstrap,
+            security,
+            entry: self.entry.address().clone(),
+            origin: self.entry.origin,
+        }
     }
 
     /// The brokers of the latest Metadata response.
@@ -316,6 +332,7 @@ impl Cluster {
     /// Closes all connections and bootstraps again.
     pub fn reconnect(&mut self) -> Result<()> {
         self.open.clear();
+        let origin = self.entry.origin;
         self.entry = match &self.bootstrap {
             Bootstrap::Local(local) => Connection::local(&*local.connector, RESPONSE_TIMEOUT)?,
             Bootstrap::Servers(named) => {
@@ -323,6 +340,7 @@ impl Cluster {
                 open_any(known, &self.config.security, CONNECT_TIMEOUT)?
             }
         };
+        self.entry.origin = origin;
         Ok(self.entry.set_read_timeout(self.response_timeout)?)
     }
 

@@ -18,7 +18,7 @@ use sordini_wire::message::header::{RequestHeader, ResponseHeader};
 use sordini_wire::primitive::{Part, Parts, Reader, Str, Writer};
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice, Read, Write};
-use std::net::TcpStream;
+use std::net::{IpAddr, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
@@ -85,6 +85,8 @@ pub struct Connection {
     is_broken: bool,
     /// The current read timeout.
     read_timeout: Duration,
+    /// See [`crate::Cluster::set_origin`].
+    pub(crate) origin: Option<(IpAddr, u64)>,
 }
 
 /// Identifies an in-flight request; [`Connection::receive`] takes it.
@@ -127,6 +129,7 @@ impl Connection {
             correlation: 0,
             is_broken: false,
             read_timeout: RESPONSE_TIMEOUT,
+            origin: None,
         };
         connection.set_read_timeout(wait.min(RESPONSE_TIMEOUT))?;
         let response = connection.negotiate().map_err(|error| {
@@ -211,7 +214,7 @@ impl Connection {
     pub fn send<R: Request>(&mut self, request: &R, version: i16) -> Result<RequestHandle> {
         self.correlation = self.correlation.wrapping_add(1) & i32::MAX;
         let handle = RequestHandle { correlation: self.correlation, version };
-        let parts = encode(request, version, handle.correlation)?;
+        let parts = encode_for(request, version, handle.correlation, self.origin)?;
         let encode_assignment =
             write_parts(&mut self.link, &parts).and_then(|()| self.link.flush());
         encode_assignment.map_err(|error| {
@@ -292,15 +295,28 @@ impl AsFd for Connection {
 
 /// Encodes a request as a frame: length, header and body.
 pub fn encode<R: Request>(request: &R, version: i16, correlation: i32) -> Result<Parts> {
-    let header = RequestHeader {
+    encode_for(request, version, correlation, None)
+}
+
+fn encode_for<R: Request>(
+    request: &R,
+    version: i16,
+    correlation: i32,
+    origin: Option<(IpAddr, u64)>,
+) -> Result<Parts> {
+    let mut header = RequestHeader {
         request_api_key: R::API_KEY,
         request_api_version: version,
         correlation_id: correlation,
         client_id: Some(Str::of(CLIENT_ID)),
         ..RequestHeader::default()
     };
+    let header_version = row::<R>().request_header_version(version);
+    if let Some((address, number)) = origin.filter(|_| header_version >= 2) {
+        header.set_origin(address, number);
+    }
     let mut writer = Writer::frame();
-    header.encode(&mut writer, row::<R>().request_header_version(version));
+    header.encode(&mut writer, header_version);
     request.encode(&mut writer, version);
     Ok(writer.try_finish()?)
 }

@@ -7,6 +7,7 @@
 pub mod acl;
 mod admission;
 pub mod api;
+pub mod audit;
 pub mod auth;
 pub mod base;
 pub mod caps;

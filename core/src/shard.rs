@@ -3,6 +3,7 @@
 //! Bytes become requests in a [`Session`], requests are served by the [`Node`], answers leave through the
 //! session in the order of the requests. This file routes; it decides only who is served next.
 
+mod audit;
 mod entry;
 mod intake;
 mod ordering;
@@ -28,17 +29,19 @@ use crate::seam::{CloseReason, Event, Fact, Machine, Mono, NetOp, Now, Outbox};
 use crate::session::Session;
 use crate::snapshot::Snapshot;
 use crate::waits::{Served, Wait};
+use audit::Trail;
 use bytes::Bytes;
 use entry::{Dismissal, Entered};
 use intake::{Demand, Intake};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Room, StorageConfig};
 use sordini_marks::{Mark, MarkCounts};
+use sordini_mutant::mutant;
 use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::message::Message;
 use sordini_wire::message::header::RequestHeader;
 use sordini_wire::message::produce::ProduceRequest;
-use sordini_wire::primitive::{Reader, Str};
+use sordini_wire::primitive::Reader;
 use std::time::Duration;
 
 /// How long a request waits that nobody can decide about, ms, and how often it is tried.
@@ -66,6 +69,7 @@ pub struct Shard {
     requests: Requests,
     /// Denials and failed logins, counted.
     refusals: Refusals,
+    audit: Trail,
     /// Whether the network was told to listen to clients.
     listening: bool,
     /// Whether it was told to listen to other nodes.
@@ -95,6 +99,7 @@ impl Shard {
             intake: Intake::default(),
             requests: Requests::default(),
             refusals: Refusals::default(),
+            audit: Trail::default(),
             listening: false,
             listening_to_peers: false,
             deaf: false,
@@ -177,6 +182,7 @@ impl Shard {
                 Ok(Entered::Answered) => continue,
                 Err(Stop::Close(why)) => {
                     let session = self.sessions.get_mut(&conn).expect("still there");
+                    self.audit.failed_login(&self.node, session, None, &why);
                     refuse(session, Some(&frame), why, out);
                     break;
                 }
@@ -205,8 +211,10 @@ impl Shard {
             let mut ctx = TurnContext { request: request_context, ..context(now, out) };
             let is_ready = self.await_own_writes(conn, &frame, stalled_ms);
             let is_decoded = is_ready.is_ok();
+            let before = audit::drafted_end(&self.node);
             let served = is_ready.and_then(|()| request(&mut self.node, &mut ctx, id, &frame));
-            report_denials(&mut ctx, conn, &served, &mut self.refusals);
+            self.audit.changes(&self.node, &mut ctx, (conn, &frame), before);
+            self.report_denials(&mut ctx, (conn, &frame), &served);
             let client_id = ctx.request.client.id;
             let session = self.sessions.get_mut(&conn).expect("still there");
             session.uncommitted.extend(ctx.request.uncommitted.into_iter().map(|log| (log, None)));
@@ -360,6 +368,7 @@ impl Shard {
                 ..RequestContext::default()
             };
             let mut ctx = TurnContext { request: request_context, ..context(now, out) };
+            let before = audit::drafted_end(&self.node);
             let mut served = request(&mut self.node, &mut ctx, id, &frame);
             if matches!(served, Err(Stop::Until { .. }))
                 && !self.node.controller.will_resend(&self.node.peers, id)
@@ -368,7 +377,9 @@ impl Shard {
                 ctx.request.stalled_ms = u64::from(u32::MAX);
                 served = request(&mut self.node, &mut ctx, id, &frame);
             }
-            report_denials(&mut ctx, id.conn, &served, &mut self.refusals);
+            let before = mutant!(U01, before, sordini_log::Offset(u64::MAX));
+            self.audit.changes(&self.node, &mut ctx, (id.conn, &frame), before);
+            self.report_denials(&mut ctx, (id.conn, &frame), &served);
             match served {
                 Ok((call, served)) => self.node.replicas.partitions.complete_request(
                     &mut self.node.waits,
@@ -492,6 +503,7 @@ impl Shard {
         }
         self.ready.remove(&conn);
         self.intake.remove(conn);
+        self.audit.forget(conn);
         self.node.forget(conn);
     }
 }
@@ -512,26 +524,6 @@ fn refuse(session: &mut Session, request: Option<&Bytes>, why: String, out: &mut
     let what = session.complain(request, &why);
     out.facts.push(Fact::Client { conn: session.conn, what });
     session.close(CloseReason::Refused(why), &mut out.net);
-}
-
-/// Counts and logs a request that ACLs have denied, unless it will be served again.
-fn report_denials(
-    ctx: &mut TurnContext<'_>,
-    conn: ConnId,
-    served: &Result<(Call, Served), Stop>,
-    refusals: &mut Refusals,
-) {
-    let Some(denial) =
-        ctx.request.denials.take().filter(|_| matches!(served, Ok(_) | Err(Stop::Close(_))))
-    else {
-        return;
-    };
-    refusals.denied_requests += 1;
-    let address =
-        ctx.request.client.host.map_or("an unknown address".into(), |host| host.to_string());
-    let principal = Str::message(&ctx.request.principal.to_string());
-    let what = format!("access denied: {principal:?} from {address} lacks an ACL for {denial}");
-    ctx.facts.push(Fact::Client { conn, what });
 }
 
 /// Serves one request.
@@ -573,6 +565,7 @@ fn request(
 
 impl Machine for Shard {
     fn step(&mut self, now: Now, event: Event, out: &mut Outbox) {
+        self.audit.begin_turn();
         let mut ctx = context(now, out);
         match event {
             Event::Boot => self.node.boot(&mut ctx),
@@ -597,7 +590,9 @@ impl Machine for Shard {
                 let mut session = Session::new(conn, listener, peer, self.node.limits());
                 session.accepted = now.mono;
                 if listener == ListenerId::OWN {
-                    session.principal = Principal::PROGRAM;
+                    let is_audit = peer.ip() == crate::audit::WRITER_HOST;
+                    session.principal =
+                        if is_audit { crate::audit::WRITER } else { Principal::PROGRAM };
                 } else if self.node.config().sasl(listener).is_some() {
                     session.guard();
                 }
@@ -636,8 +631,10 @@ impl Machine for Shard {
     }
 
     fn flush(&mut self, now: Now, out: &mut Outbox) {
+        self.audit.begin_turn();
         self.node.flush(&mut context(now, out));
         self.settle(now, out);
+        self.audit.end_turn(&self.node);
         let timeout_ms = self.node.local.limits.store_timeout_ms;
         self.node.replicas.store_tasks.flush(now.mono, timeout_ms, &mut out.store);
         if self.node.replicas.speaks_to_peers(&self.node.local) {

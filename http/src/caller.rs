@@ -3,9 +3,11 @@
 //! Whatever a service does through [`Caller::with_cluster`], the brokers authorize. Only data that
 //! it serves from its own memory needs [`Caller::require`] or [`Caller::may`].
 
+use crate::audit::Trace;
 use crate::error::ApiError;
 use anyhow::Result;
 use sordini_broker::Monitor;
+use sordini_broker::audit::Outcome;
 use sordini_broker::users::User;
 pub use sordini_broker::users::{CLUSTER, Kind, Operation};
 use sordini_client::{Cluster, LocalBroker, Security, is_disconnected};
@@ -31,6 +33,8 @@ pub type LoginKey = [u8; 32];
 pub struct Caller {
     role: Role,
     clients: Arc<Clients>,
+    /// `None` for the server's own work.
+    trace: Option<Arc<Trace>>,
 }
 
 #[derive(Clone)]
@@ -46,17 +50,38 @@ enum Role {
 impl Caller {
     /// A caller to whom no ACL applies.
     pub fn operator(clients: &Arc<Clients>) -> Caller {
-        Caller { role: Role::Operator, clients: clients.clone() }
+        Caller { role: Role::Operator, clients: clients.clone(), trace: None }
     }
 
     /// A [guest](Caller::is_guest).
     pub fn guest(clients: &Arc<Clients>) -> Caller {
-        Caller { role: Role::Guest, clients: clients.clone() }
+        Caller { role: Role::Guest, clients: clients.clone(), trace: None }
     }
 
     /// One of the broker's users.
     pub fn user(clients: &Arc<Clients>, key: LoginKey, user: Arc<User>) -> Caller {
-        Caller { role: Role::User(key, user), clients: clients.clone() }
+        Caller { role: Role::User(key, user), clients: clients.clone(), trace: None }
+    }
+
+    /// The same caller, whose actions the audit log attributes to this request.
+    pub fn traced(self, trace: Arc<Trace>) -> Caller {
+        Caller { trace: Some(trace), ..self }
+    }
+
+    /// Who it is in the audit log.
+    pub fn principal(&self) -> String {
+        match &self.role {
+            Role::Operator => "Program:sordini".into(),
+            Role::Guest => "User:ANONYMOUS".into(),
+            Role::User(_, user) => format!("User:{}", user.name()),
+        }
+    }
+
+    /// Writes an audit event for what no broker sees.
+    pub fn audit(&self, outcome: Outcome, resource: String, detail: String) {
+        if let Some(trace) = &self.trace {
+            trace.report(outcome, self.principal(), resource, detail);
+        }
     }
 
     /// The user's name; `None` for the operator and for guests.
@@ -100,6 +125,7 @@ impl Caller {
             return Ok(());
         }
         let (operation, kind) = (operation.word(), kind.word());
+        self.trace.iter().for_each(|trace| trace.note_refusal(format!("{kind}:{name}")));
         self.require_login(&format!("{operation} the {kind} {name:?}"))?;
         let user = self.name().unwrap_or_default();
         let why = format!(
@@ -119,10 +145,11 @@ impl Caller {
 
     /// A Kafka client, from the pool if possible. Blocks.
     pub fn client(&self) -> Result<Client> {
-        let key = self.login_key();
+        let (key, origin) = (self.login_key(), self.trace.as_deref().map(Trace::origin));
         while let Some(mut client) = self.clients.take(key) {
             if client.drop_closed() {
                 client.set_response_timeout(RESPONSE_TIMEOUT)?;
+                client.set_origin(origin);
                 return Ok(client);
             }
         }
@@ -134,6 +161,7 @@ impl Caller {
             }
         };
         cluster.set_response_timeout(RESPONSE_TIMEOUT)?;
+        cluster.set_origin(origin);
         Ok(Client { cluster, key, opened: Instant::now(), _permit: permit })
     }
 

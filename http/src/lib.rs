@@ -20,6 +20,7 @@
 
 #![warn(missing_docs)]
 
+mod audit;
 mod auth;
 mod caller;
 mod console;

@@ -422,6 +422,11 @@ impl Conns {
             // Whoever only looks whether somebody listens says nothing.
             Poll::Ready(Err(_)) if conn.is_silent() => self.gone(id, CloseReason::Peer),
             Poll::Ready(Err(error)) if error.kind() == ErrorKind::InvalidData => {
+                use rustls::Error::{InvalidCertificate, NoCertificatesPresented};
+                let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+                if matches!(cause, Some(InvalidCertificate(_) | NoCertificatesPresented)) {
+                    self.reports.notes.push(Note::Uncertified(conn.peer, error.to_string()));
+                }
                 self.refuse(id, &error.to_string());
             }
             Poll::Ready(Err(_)) => self.refuse(id, "the remote end aborted the TLS handshake"),

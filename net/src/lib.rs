@@ -103,6 +103,9 @@ pub trait Host {
 
     /// Something that happened, for logs and metrics. A [`Fact::Fatal`] also ends the loop.
     fn fact(&mut self, fact: Fact);
+
+    /// A TLS client has shown no acceptable certificate. The machine never sees its connection.
+    fn certificate_refused(&mut self, _peer: std::net::SocketAddr, _why: &str) {}
 }
 
 /// What may be chosen.

@@ -54,6 +54,8 @@ pub(crate) enum Note {
     Left { conn: ConnId, origin: Origin, ip: IpAddr },
     /// An attempt to connect has ended.
     Dialled { node: NodeId, lane: Lane, error: Option<io::Error> },
+    /// A TLS client has no acceptable certificate, for this reason.
+    Uncertified(std::net::SocketAddr, String),
     /// The idle timeout has passed. Does the machine owe this connection a response?
     Idle(ConnId),
     /// An announced frame has grown, paused or ended.

@@ -122,6 +122,7 @@ impl Network {
                 }
                 Note::Progress(conn, progress) => self.unfinished.update(conn, progress),
                 Note::Read(want, reply) => read(host, &want, reply),
+                Note::Uncertified(peer, why) => host.certificate_refused(peer, &why),
                 Note::Fact(fact) => host.fact(fact),
                 Note::Flushed => self.unflushed -= 1,
             }

@@ -73,7 +73,8 @@ impl Node {
         let (node, bytes_max) = (controls.id, setup.config.request_bytes_max);
         let shared = (self.registry.clone(), self.history.clone());
         let machine = FaultyMachine::new(shard, node, shared, bytes_max);
-        let mut machine = Reporting::new(machine, Some(setup.reports.clone()), None);
+        let audit = crate::audit::TopicWriter::start(setup)?;
+        let mut machine = Reporting::new(machine, Some(setup.reports.clone()), None, audit);
         let (waker, options) = (setup.waker.clone(), setup.options.clone());
         match sordini_net::run(&mut machine, host, listeners, waker, options) {
             Err(NetError::Fatal(why)) if why == HALTED => Ok(()),

@@ -739,4 +739,14 @@ pub const MUTANTS: &[Mutant] = &[
         change: "a transaction that a new coordinator loads never times out",
         known_from: "any timer that is not restored with its state",
     },
+    Mutant {
+        id: "U01",
+        change: "a forwarded request leaves no audit event",
+        known_from: "any log that is written only where a client is connected",
+    },
+    Mutant {
+        id: "U02",
+        change: "a deposed controller does not report its accepted changes as unconfirmed",
+        known_from: "any log that takes a proposal for its commit",
+    },
 ];

@@ -7,6 +7,7 @@
 
 use super::rights::{Asks, Denials};
 use super::{ANY, Acls, EVERYBODY, Grant, Kind, Operation};
+use crate::audit;
 use crate::auth::Principal;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -100,8 +101,14 @@ impl Authorizer {
         kind: Kind,
         name: &str,
     ) -> Option<bool> {
-        if self.super_users.contains(asker.principal) {
+        if self.super_users.contains(asker.principal) || *asker.principal == audit::WRITER {
             return Some(true);
+        }
+        // No ACL lets anybody erase the audit topic, and reading it takes an ACL.
+        let is_audit = kind == Kind::Topic && name == audit::TOPIC;
+        let reads = [Operation::Read, Operation::Describe, Operation::DescribeConfigs];
+        if is_audit && !reads.contains(&operation) {
+            return Some(false);
         }
         let host = asker.host.map(|host| host.to_canonical());
         let lists = [asker.principal, &EVERYBODY].into_iter().filter_map(|who| acls.of.get(who));
@@ -114,7 +121,7 @@ impl Authorizer {
                 None => {}
             }
         }
-        is_allowed.then_some(true)
+        (is_allowed || is_audit).then_some(is_allowed)
     }
 
     /// Whether there can be a thing of this kind with which somebody may do something: an entry

@@ -14,16 +14,20 @@ pub type Asks = &'static [&'static [(Operation, Kind)]];
 
 /// The first ACL check of a request that was denied, for the log.
 #[derive(Debug, Default)]
-pub struct Denials(OnceCell<String>);
+pub struct Denials(OnceCell<(Operation, Kind, Str)>);
 
 impl Denials {
-    fn note(&self, operation: Operation, kind: Kind, name: &str) {
-        self.0.get_or_init(|| format!("{operation:?} on {kind:?} {:?}", Str::message(name)));
+    pub(crate) fn note(&self, operation: Operation, kind: Kind, name: &str) {
+        self.0.get_or_init(|| (operation, kind, Str::message(name)));
+    }
+
+    pub(crate) fn first(&self) -> Option<&(Operation, Kind, Str)> {
+        self.0.get()
     }
 
     /// The operation and the resource, if any check was denied.
     pub fn take(&mut self) -> Option<String> {
-        self.0.take()
+        self.0.take().map(|(operation, kind, name)| format!("{operation:?} on {kind:?} {name:?}"))
     }
 }
 

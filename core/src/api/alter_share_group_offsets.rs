@@ -74,7 +74,13 @@ fn alter(
     }
     let (done, need) =
         node.coordinate(ctx, id, |groups, turn| groups.reset_windows(turn, id, &starts))?;
-    Ok(done.map(|()| (need, responses))?)
+    done?;
+    for ((topic, index), start) in starts {
+        let topic = node.metadata().topic_by_id(crate::metadata::TopicId(topic.0));
+        let detail = format!("set {}-{index}={start}", topic.map_or("", |topic| &topic.name));
+        ctx.request.changes.note("group", id, detail, need);
+    }
+    Ok((need, responses))
 }
 
 #[cfg(test)]

@@ -32,6 +32,9 @@ pub fn handle(
             {
                 Ok((done, need)) => {
                     needs.add([need]);
+                    if done.is_ok() {
+                        ctx.request.changes.note("group", &group_id, "deleted", need);
+                    }
                     done.map_err(ErrorCode::from)
                 }
                 Err(why) => Err(why.into()),

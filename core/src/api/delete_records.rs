@@ -102,6 +102,8 @@ fn delete(
     };
     match node.replicas.run(&node.local, &mut node.peers, ctx, PartOp::DeleteRecords { log, to }) {
         PartDone::Trimmed { low_watermark, need } => {
+            let detail = format_args!("partition {partition_index} starts at {low_watermark}");
+            ctx.request.changes.note("topic", topic, detail, need);
             (result(low_watermark.wire(), ErrorCode::NONE), Some(need))
         }
         _ => (result(-1, ErrorCode::OFFSET_OUT_OF_RANGE), None),

@@ -63,6 +63,9 @@ fn delete(
             response.topic_id = Uuid::default();
             response.error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0;
             response.error_message = Some(Str::of("The group has no offsets in this topic."));
+        } else if response.error_code == 0 {
+            let detail = format_args!("deleted the offsets of {}", response.topic_name);
+            ctx.request.changes.note("group", id, detail, need);
         }
     }
     Ok((need, responses))

@@ -112,7 +112,9 @@ fn resolve(
     let mut wanted = BTreeMap::new();
     let rights = admin.rights();
     let may_all = rights.quiet().may_cluster(Operation::Delete);
-    let may = |operation, name: &str| may_all || rights.may(operation, Kind::Topic, name);
+    let may = |operation, name: &str| {
+        may_all && name != crate::audit::TOPIC || rights.may(operation, Kind::Topic, name)
+    };
     let denied = plain(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
     for id in ids.once() {
         match admin.metadata().topic_by_id(id) {

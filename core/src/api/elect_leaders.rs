@@ -78,6 +78,9 @@ pub fn handle(
                     log,
                 );
             }
+            let kind = if request.election_type == UNCLEAN { "unclean" } else { "preferred" };
+            let detail = format!("{kind} election of partition {}", granted.partition_id);
+            ctx.request.changes.note("topic", &topic.topic, detail, Need::Nothing);
         }
     }
     Ok(Served::now(response))

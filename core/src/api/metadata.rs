@@ -280,7 +280,7 @@ fn by_name(
 /// Whether the asker may create a topic of this name.
 pub fn may_create(admin: &Admin<'_>, name: &str) -> bool {
     let rights = admin.rights();
-    rights.quiet().may_cluster(Operation::Create)
+    rights.quiet().may_cluster(Operation::Create) && name != crate::audit::TOPIC
         || rights.may(Operation::Create, Kind::Topic, name)
 }
 

@@ -130,11 +130,20 @@ fn commit(
         knows_epochs: version >= KNOWS_EPOCHS,
         is_transactional: false,
     };
+    // A commit from outside the group is how tools reset it.
+    let resets = commits.iter().filter(|_| who.generation < 0 && who.member.is_empty());
+    let resets = resets.map(|one| format!("set {}-{}={}", one.topic, one.partition, one.offset));
+    let resets: Vec<String> = resets.collect();
     let done = node.coordinate(ctx, &request.group_id, |groups, turn| {
         groups.commit(turn, &request.group_id, who, commits)
     });
     match done {
-        Ok((Ok(()), need)) => (Ok(()), need.into()),
+        Ok((Ok(()), need)) => {
+            if !resets.is_empty() {
+                ctx.request.changes.note("group", &request.group_id, resets.join("; "), need);
+            }
+            (Ok(()), need.into())
+        }
         Ok((Err(why), _)) | Err(why) => (Err(why.into()), Needs::none()),
     }
 }

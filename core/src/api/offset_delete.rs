@@ -52,6 +52,12 @@ pub fn handle(
             return Ok(Served::now(failed(why.into())));
         }
     };
+    for ((topic, index), what) in asked.iter().zip(&forgotten) {
+        if matches!(what, Forgotten::Done) {
+            let detail = format_args!("deleted the offset of {topic}-{index}");
+            ctx.request.changes.note("group", &request.group_id, detail, need);
+        }
+    }
     let code = |what: Forgotten| match what {
         Forgotten::Done => ErrorCode::NONE,
         Forgotten::UnknownPartition => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,

@@ -22,6 +22,7 @@ mod order;
 use super::Stop;
 use super::transactions::{self, Knows};
 use crate::acl::{Kind, Operation};
+use crate::audit;
 use crate::base::{Call, Need};
 use crate::config::topic::Flush;
 use crate::metadata::{TopicId, TopicRef};
@@ -100,6 +101,7 @@ pub fn handle(
         place.log = node.replicas.metadata.log_of(&place.topic(call.version), place.index);
     }
     check_rights(node, ctx, call.version, transactional_id.as_deref(), &mut places);
+    guard_audit_topic(node, ctx, call, &mut places)?;
     hold_for_transfer(&node.replicas, ctx, &places, timeout_ms)?;
     let room = node.replicas.room_for(&node.local, places.iter().filter_map(|place| place.log));
     let allowed = places.iter().filter(|place| place.excluded.is_none());
@@ -237,6 +239,32 @@ fn check_rights(
             _ => None,
         };
     }
+}
+
+/// Only the audit log's writer may produce to its topic, also without an authorizer. It has no
+/// credentials for other nodes, so its requests are forwarded.
+fn guard_audit_topic(
+    node: &Node,
+    ctx: &TurnContext<'_>,
+    call: Call,
+    places: &mut [Place],
+) -> Result<(), Stop> {
+    let Some(topic) = node.replicas.metadata.topic(audit::TOPIC) else { return Ok(()) };
+    for place in places {
+        let log = topic.partition(place.index).map(|partition| partition.log);
+        let Some(log) = log.filter(|log| place.log == Some(*log)) else { continue };
+        if ctx.request.principal != audit::WRITER {
+            ctx.request.denials.note(Operation::Write, Kind::Topic, audit::TOPIC);
+            place.excluded = Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+        } else if let Some((leader, _)) = node.replicas.leader_of(log)
+            && leader != node.me()
+            && node.peers().is_heard(leader)
+            && !node.peers().knows(call.id.conn)
+        {
+            return Err(Stop::AtLeader(leader));
+        }
+    }
+    Ok(())
 }
 
 /// Sees to it that every partition is part of the transaction before anything is written.

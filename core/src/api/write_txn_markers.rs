@@ -54,6 +54,10 @@ pub fn handle(
                         match node.end_transaction(ctx, log, &marker, came.coordinator_epoch) {
                             Ok(need) => {
                                 needs.add([need]);
+                                let verb = if marker.commits { "committed" } else { "aborted" };
+                                let id = came.producer_id;
+                                let detail = format!("{verb} producer {id} in partition {index}");
+                                ctx.request.changes.note("topic", &topic.name, detail, need);
                                 ErrorCode::NONE
                             }
                             Err(Stale::Coordinator) => ErrorCode::TRANSACTION_COORDINATOR_FENCED,

@@ -48,6 +48,19 @@ impl Exchange {
             Exchange::Failed(_) => Mechanism::Bearer,
         }
     }
+
+    /// The name for which this message is the proof, if it has one.
+    pub(crate) fn claimed_user(&self, token: &[u8]) -> Option<String> {
+        match self {
+            Exchange::Challenged(challenge) => Some(challenge.user().to_owned()),
+            Exchange::New(Mechanism::Plain) => {
+                // In a malformed message, any part could be the password.
+                let parts: Vec<&str> = std::str::from_utf8(token).ok()?.split('\0').collect();
+                (parts.len() == 3).then(|| parts[1].to_owned())
+            }
+            _ => None,
+        }
+    }
 }
 
 /// What follows from a token.

@@ -59,6 +59,8 @@ pub struct BrokerConfig {
     pub quota_windows: QuotaWindows,
     /// `connection.failed.authentication.delay.ms`.
     pub failed_authentication_ms: u64,
+    /// `audit.topic.enable`.
+    pub has_audit_topic: bool,
     /// `broker.rack`.
     pub rack: Option<String>,
     /// Whether consumers read from replicas in their own rack, as `replica.selector.class` says.
@@ -320,6 +322,7 @@ impl BrokerConfig {
                 number("controller.quota.window.num")
                     .saturating_mul(number("controller.quota.window.size.seconds")),
             ),
+            has_audit_topic: flag("audit.topic.enable"),
             failed_authentication_ms: number("connection.failed.authentication.delay.ms") as u64,
             rack: text("broker.rack"),
             session_ms: number("broker.session.timeout.ms").max(0) as u64,

@@ -1,6 +1,7 @@
 //! The context of one step, and of the request that it serves.
 
 use crate::acl::{Asker, Asks, Denials};
+use crate::audit::Changes;
 use crate::auth::Principal;
 use crate::base::ListenerId;
 use crate::group::Client;
@@ -44,6 +45,8 @@ pub struct RequestContext {
     pub asks: Asks,
     /// What its ACL checks have denied.
     pub denials: Denials,
+    /// What it has changed outside the metadata, for the audit log.
+    pub(crate) changes: Changes,
     /// Whether its connection was throttled since its last Fetch.
     pub has_waited: bool,
     /// The listener that it arrived on.

@@ -115,6 +115,7 @@ impl Shard {
             None => {
                 let why = format!("no rule of ssl.principal.mapping.rules matches {subject}");
                 self.refusals.failed_logins += 1;
+                self.audit.failed_login(&self.node, session, Some(subject), &why);
                 out.facts.push(Fact::Client { conn, what: session.complain(None, &why) });
                 session.close(CloseReason::Refused(why), &mut out.net);
             }
@@ -135,6 +136,7 @@ impl Shard {
             unreachable!("a token is taken only where one is expected");
         };
         let mechanism = exchange.mechanism();
+        let claimed = exchange.claimed_user(token);
         let Node { clients, confidence, local, replicas, .. } = &mut self.node;
         let accounts = &mut clients.accounts;
         let (config, metadata) = (&local.config, &replicas.metadata);
@@ -173,7 +175,9 @@ impl Shard {
         };
         session.entry.stage = Stage::Refused;
         self.refusals.failed_logins += 1;
-        let what = session.complain(None, &format!("{why} ({})", mechanism.name()));
+        let why = format!("{why} ({})", mechanism.name());
+        self.audit.failed_login(&self.node, session, claimed.as_deref(), &why);
+        let what = session.complain(None, &why);
         out.facts.push(Fact::Client { conn: id.conn, what });
         let due = now.mono.after_ms(self.node.config().failed_authentication_ms);
         let answer = answer.map(|answer| (id.seq, answer));

@@ -17,6 +17,7 @@
 mod access;
 mod api;
 mod assumed;
+mod audit;
 mod avro;
 mod cache;
 mod content;

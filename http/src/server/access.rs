@@ -9,6 +9,7 @@ use crate::lane::Lane;
 use axum::http::HeaderMap;
 use sha2::{Digest, Sha256};
 use sordini_broker::Monitor;
+use sordini_broker::audit::AuditLog;
 use sordini_broker::readiness::StatusCell;
 use sordini_broker::users::{User, Users};
 use sordini_client::error_chain;
@@ -37,6 +38,7 @@ pub struct Access {
     is_loopback: bool,
     is_secured: bool,
     users: Users,
+    audit: AuditLog,
     status: StatusCell,
     clients: Arc<Clients>,
     /// Keeps the keys of `logins` from being usable hashes of passwords.
@@ -62,6 +64,7 @@ impl Access {
             is_loopback: address.ip().is_loopback(),
             is_secured: monitor.is_secured,
             users: monitor.users.clone(),
+            audit: monitor.audit().clone(),
             status: monitor.status.clone(),
             clients,
             salt: [0, 1].map(|n| RandomState::new().hash_one(n)),
@@ -90,7 +93,8 @@ impl Access {
             Some(presented) if self.users.exist() && (self.is_secured || !self.is_open()) => {
                 self.log_in(presented, peer).await
             }
-            _ if !self.is_open() => Err(self.challenge()),
+            Some(_) if !self.is_open() => Err(self.refuse_login(peer, "the token is wrong")),
+            None if !self.is_open() => Err(self.challenge()),
             _ if !auth::is_loopback_host(headers) => Err(ApiError::new(403, auth::FOREIGN_HOST)),
             _ if self.is_secured => Ok(Caller::guest(&self.clients)),
             _ => Ok(Caller::operator(&self.clients)),
@@ -114,13 +118,20 @@ impl Access {
         });
     }
 
+    fn refuse_login(&self, peer: IpAddr, why: &str) -> ApiError {
+        self.audit.failed_login(peer, "HTTP", why);
+        self.challenge()
+    }
+
     /// Whether requests from this machine need no credentials.
     fn is_open(&self) -> bool {
         self.is_loopback && self.token.is_none()
     }
 
     async fn log_in(&self, presented: Presented, peer: IpAddr) -> Result<Caller, ApiError> {
-        let credentials = presented.credentials().ok_or_else(|| self.challenge())?;
+        let credentials = presented.credentials();
+        let credentials =
+            credentials.ok_or_else(|| self.refuse_login(peer, "the credentials are not UTF-8"))?;
         await_start(&self.status).await?;
         let salt = self.salt.map(u64::to_be_bytes);
         let hash = Sha256::new().chain_update(salt.as_flattened()).chain_update(format!("{peer} "));

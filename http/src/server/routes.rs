@@ -4,8 +4,9 @@ use super::access::Access;
 use super::body::Bodies;
 use super::connections::{Admission, Peer};
 use super::probes::{self, SCRAPES_MAX, Scraper};
+use crate::audit::Trace;
 use crate::auth;
-use crate::caller::{CLUSTER, Kind, Operation};
+use crate::caller::{CLUSTER, Caller, Kind, Operation};
 use crate::console::{self, Console};
 use crate::context::{Context, await_start};
 use crate::error::ApiError;
@@ -16,6 +17,7 @@ use crate::rest::{self, Proxy};
 use crate::warnings::WarningLog;
 use axum::Router;
 use axum::extract::{Extension, Request, State};
+use axum::http::request::Parts;
 use axum::http::{Method, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
@@ -43,6 +45,13 @@ struct App {
     /// `None` unless it is enabled.
     rest: Option<Arc<Proxy>>,
     warning_log: WarningLog,
+}
+
+impl App {
+    fn trace(&self, head: &Parts, peer: Peer) -> Arc<Trace> {
+        let operation = format!("{} {}", head.method, head.uri.path());
+        Arc::new(Trace::new(self.context.monitor.audit().clone(), peer.ip, operation))
+    }
 }
 
 type Shared = State<Arc<App>>;
@@ -89,18 +98,22 @@ async fn metrics(
     request: Request,
 ) -> Result<Response, ApiError> {
     let (head, _) = request.into_parts();
-    auth::check_site(&head, "metrics")?;
+    let trace = app.trace(&head, peer);
+    let refuse = |error: &ApiError| trace.report_error(String::new(), error);
+    auth::check_site(&head, "metrics").inspect_err(refuse)?;
     // Scrapes beyond the reserve count as other requests.
     let admit = |reserve: &Arc<Semaphore>| {
         Admission::to(reserve).or_else(|| Admission::to(&app.requests)).ok_or_else(overloaded)
     };
     if !app.access.may_scrape(&head.headers) {
         let _admission = admit(&app.scrape_logins)?;
-        let caller = app.access.caller(&head.headers, peer.ip).await?;
+        let caller = app.access.caller(&head.headers, peer.ip).await.inspect_err(refuse)?;
+        let (principal, caller) = (caller.principal(), caller.traced(trace.clone()));
         if caller.name().is_none() {
             return Err(app.access.challenge());
         }
-        app.checks.run(move || caller.require(Operation::Describe, Kind::Cluster, CLUSTER)).await?;
+        let check = move || caller.require(Operation::Describe, Kind::Cluster, CLUSTER);
+        app.checks.run(check).await.inspect_err(|error| trace.report_error(principal, error))?;
     }
     let admission = admit(&app.scrapes)?;
     Ok((Extension(admission), app.scraper.scrape().await?).into_response())
@@ -130,9 +143,25 @@ async fn serve(
 ) -> Result<Response, ApiError> {
     let (head, body) = request.into_parts();
     let root = path[0].clone();
-    auth::check_site(&head, &root)?;
+    let trace = app.trace(&head, peer);
+    let refuse = |error: &ApiError| trace.report_error(String::new(), error);
+    auth::check_site(&head, &root).inspect_err(refuse)?;
     let admission = Admission::to(&app.requests).ok_or_else(overloaded)?;
-    let caller = app.access.caller(&head.headers, peer.ip).await?;
+    let caller = app.access.caller(&head.headers, peer.ip).await.inspect_err(refuse)?;
+    let (principal, caller) = (caller.principal(), caller.traced(trace.clone()));
+    let response = route(app, peer, path, (head, body), caller).await;
+    let response = response.inspect_err(|error| trace.report_error(principal, error))?;
+    Ok((Extension(admission), response).into_response())
+}
+
+async fn route(
+    app: &App,
+    peer: Peer,
+    path: Vec<String>,
+    (head, body): (Parts, axum::body::Body),
+    caller: Caller,
+) -> Result<Response, ApiError> {
+    let root = path[0].clone();
     if path == ["login"] && head.method == Method::GET {
         // Makes a browser ask for credentials where it could go on without.
         let home = Redirect::to("./").into_response();
@@ -157,7 +186,7 @@ async fn serve(
     };
     let mut response = response.into_http(kind, &app.context.unsent);
     warnings.report(response.headers_mut(), &app.warning_log);
-    Ok((Extension(admission), response).into_response())
+    Ok(response)
 }
 
 fn overloaded() -> ApiError {

@@ -124,6 +124,7 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     (REPORTED, "an idle journal is sealed, and recovery reports a corrupt commit batch"),
     (CAUSED, "fencing, eviction and storage errors occur only while the simulator knows a cause"),
     (ACCESS, "logins, session lifetimes, ACLs and quotas are enforced as they were set"),
+    (AUDITED, "each committed administrative change has one audit event, written before it"),
     ("disk_remembers", "durable state survives a restart"),
     ("no_conflict", "no node finds a peer's directory or messages in conflict with its own state"),
     ("wrong_disk_refused", "another node's disk is rejected unchanged, and a stale copy is fenced"),
@@ -171,6 +172,8 @@ pub const INDEXES: &str = "indexes_true";
 pub const REPORTED: &str = "damage_reported";
 /// The check that an error has a cause.
 pub const CAUSED: &str = "errors_caused";
+/// The check of the audit log.
+pub const AUDITED: &str = "changes_audited";
 /// The check of authentication, authorization and quotas.
 pub const ACCESS: &str = "access_enforced";
 

@@ -51,6 +51,7 @@ mod availability;
 mod backup;
 mod causes;
 mod census;
+mod change_audit;
 pub mod client;
 mod cut_audit;
 mod death;
@@ -184,6 +185,7 @@ pub struct World {
     /// Copies of disks that may come back.
     old_disks: old_disks::OldDisks,
     levels: levels::Levels,
+    audited: change_audit::Audited,
     /// The schedule of faults.
     pub strikes: Vec<Strike>,
     /// Aimed strikes that are due and wait for their target.
@@ -272,6 +274,7 @@ impl World {
             watermarks: BTreeMap::new(),
             old_disks: old_disks::OldDisks::default(),
             levels: levels::Levels::default(),
+            audited: change_audit::Audited::default(),
             strikes,
             aimed: Vec::new(),
             struck: vec![0; FAULTS.len()],

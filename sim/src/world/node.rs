@@ -418,6 +418,7 @@ impl World {
         }
         if alive {
             self.effects(id);
+            self.check_audit_events(id)?;
             self.check_manifests(id)?;
             self.start_store(id)?;
         }

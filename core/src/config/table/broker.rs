@@ -51,6 +51,8 @@ pub const BROKER: &[Row] = &[
         "Addresses that clients are told to connect to, as NAME://HOST:PORT. Defaults to the addresses in `listeners`."),
     row("allow.everyone.if.no.acl.found", Boolean, Some("false"), Any, ReadOnly, "",
         "Whether a resource that no ACL matches is open to all principals."),
+    row("audit.topic.enable", Boolean, Some("false"), Any, ReadOnly, "",
+        "Whether this node also writes its audit events to the protected topic __sordini_audit."),
     row("authorizer.class.name", String, Some(""), OneOf(&["", CLASS]), ReadOnly, "",
         "Set to Kafka's StandardAuthorizer to enforce ACLs. If empty, every operation is allowed."),
     row("auto.create.topics.enable", Boolean, Some("true"), Any, ReadOnly, "false",

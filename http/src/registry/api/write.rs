@@ -22,7 +22,7 @@ pub fn serve(store: &Store, call: &Call) -> Result<ApiResponse, ApiError> {
         Route::Submit(subject, Purpose::Register(None)) => {
             let (languages, submitted) =
                 (&Session::new(store, &call.request.caller), call.schema()?);
-            store.change(|state| {
+            store.change_by(&call.request.caller, |state| {
                 let subject = state.canonical(subject);
                 let (records, entry) = register(languages, state, &subject, &submitted)?;
                 let scene = Scene { call, languages, state, is_current: true };
@@ -43,22 +43,26 @@ fn apply(store: &Store, call: &Call, change: &Change) -> Result<Value, ApiError>
     };
     Ok(match change {
         Change::DeleteSubject(subject) => {
-            json!(store.change(|state| delete_subject(
+            json!(store.change_by(&request.caller, |state| delete_subject(
                 state,
                 &state.canonical(subject),
                 permanent
             ))?)
         }
         Change::DeleteVersion(subject, version) => store
-            .change(|state| delete_version(state, &state.canonical(subject), version, permanent))?
+            .change_by(&request.caller, |state| {
+                delete_version(state, &state.canonical(subject), version, permanent)
+            })?
             .into(),
         Change::SetConfig(scope) => {
             let changes = config_changes(request.body()?)?;
-            store.change(|state| set_config(state, &state.canonical(scope), &changes))?;
+            store.change_by(&request.caller, |state| {
+                set_config(state, &state.canonical(scope), &changes)
+            })?;
             let set = changes.into_iter().filter(|(_, value)| !value.is_null());
             set.map(|(name, value)| (name.replace(LEVEL, "compatibility"), value)).collect()
         }
-        Change::DeleteConfig(scope) => store.change(|state| {
+        Change::DeleteConfig(scope) => store.change_by(&request.caller, |state| {
             let scope = state.canonical(scope);
             must_exist(&scope, state.config(&scope).is_some())?;
             Ok((delete_config(state, &scope)?.0, config(state, &scope, false)))
@@ -69,7 +73,7 @@ fn apply(store: &Store, call: &Call, change: &Change) -> Result<Value, ApiError>
             if mode == "IMPORT" {
                 access::require_import(&request.caller)?;
             }
-            store.change(|state| {
+            store.change_by(&request.caller, |state| {
                 let scope = state.canonical(scope);
                 let (records, ()) = set_mode(state, &scope, Some(&mode), request.has("force"))?;
                 // IMPORT permanently deletes soft-deleted versions.
@@ -81,7 +85,7 @@ fn apply(store: &Store, call: &Call, change: &Change) -> Result<Value, ApiError>
                 Ok((records, json!({ "mode": mode })))
             })?
         }
-        Change::DeleteMode(scope) => store.change(|state| {
+        Change::DeleteMode(scope) => store.change_by(&request.caller, |state| {
             let scope = state.canonical(scope);
             must_exist(&scope, state.mode(&scope).is_some())?;
             let was = json!({ "mode": state.mode(&scope).unwrap_or(DEFAULT_MODE) });

@@ -35,7 +35,7 @@ impl Store {
         };
         match self.read(|state| register(state))? {
             (records, known) if records.is_empty() => Ok(known.id),
-            _ => Ok(self.change(register)?.id),
+            _ => Ok(self.change_by(caller, register)?.id),
         }
     }
 

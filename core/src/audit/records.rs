@@ -1,0 +1,124 @@
+//! Describes the metadata records of a request, so that events say what was changed and not what
+//! was asked for.
+
+use super::Changes;
+use crate::acl::Acl;
+use crate::base::Need;
+use crate::config::table;
+use crate::metadata::internal::is_internal;
+use crate::metadata::{Committed, Metadata, MetadataRecord, Resource, ResourceKind, TopicId};
+use crate::quota::{Entity, Name};
+use sordini_btree::BTreeMap;
+use sordini_log::Offset;
+
+/// Notes the uncommitted records from an offset on.
+pub(crate) fn changes_from(
+    metadata: &Committed<Metadata>,
+    from: Offset,
+    need: Need,
+    changes: &mut Changes,
+) {
+    use MetadataRecord::*;
+    let (mut created, mut added) = (BTreeMap::new(), BTreeMap::new());
+    for (at, record) in metadata.tail() {
+        match record {
+            TopicCreated { topic, name } => _ = created.insert(*topic, name),
+            PartitionCreated { topic, partition, .. } if *at >= from => {
+                added.insert(*topic, partition + 1);
+            }
+            _ => {}
+        }
+    }
+    let name_of = |id: &TopicId| match metadata.topic_by_id(*id) {
+        Some(topic) => topic.name.to_string(),
+        None => created.get(id).map_or_else(|| id.to_string(), |name| name.to_string()),
+    };
+    let own = metadata.tail().filter(|(at, _)| *at >= from).map(|(_, record)| record);
+    // The broker creates its own topics on behalf of whoever needs them first.
+    let is_own_topic = |name: &str| is_internal(name) && created.values().any(|new| *new == name);
+    for record in own {
+        let (kind, name, detail) = match record {
+            TopicCreated { name, .. } => ("topic", name.clone(), "created".into()),
+            TopicDeleted { topic } => ("topic", name_of(topic), "deleted".into()),
+            PartitionCreated { topic, partition, replicas, .. } => {
+                if added.get(topic) != Some(&(partition + 1)) {
+                    continue;
+                }
+                let detail = format!("partitions={}; replicas={}", partition + 1, replicas.len());
+                ("topic", name_of(topic), detail)
+            }
+            PartitionMoves { topic, partition, target } => {
+                let detail = match Vec::from_iter(target.iter().map(|node| node.0)) {
+                    none if none.is_empty() => format!("partition {partition} stops moving"),
+                    nodes => format!("partition {partition} moves to {nodes:?}"),
+                };
+                ("topic", name_of(topic), detail)
+            }
+            ConfigSet { resource, key, value } => {
+                let is_secret = resource.kind == ResourceKind::Broker
+                    && table::given(key).is_none_or(table::Row::sensitive);
+                let value = if is_secret { "[hidden]" } else { value };
+                (kind_of(resource), resource.name.clone(), format!("set {key}={value}"))
+            }
+            ConfigRemoved { resource, key } => {
+                (kind_of(resource), resource.name.clone(), format!("unset {key}"))
+            }
+            AclAdded { acl } => ("acl", acl.principal.to_string(), grant("added", acl)),
+            AclRemoved { acl } => ("acl", acl.principal.to_string(), grant("removed", acl)),
+            QuotaSet { entity, limit, amount } => {
+                ("quota", entity_name(entity), format!("set {}={}", limit.key(), amount.number()))
+            }
+            QuotaRemoved { entity, limit } => {
+                ("quota", entity_name(entity), format!("unset {}", limit.key()))
+            }
+            UserSet { name, hash, .. } => ("user", name.clone(), format!("set {hash:?} password")),
+            UserRemoved { name, hash } => {
+                ("user", name.clone(), format!("removed {hash:?} password"))
+            }
+            TokenSet { token } => {
+                let detail = format!("owner {}; expires at {} ms", token.owner, token.expires_ms);
+                ("delegation-token", token.id.clone(), detail)
+            }
+            TokenRemoved { id } => ("delegation-token", id.clone(), "removed".into()),
+            NodeLeft { node } => ("broker", node.0.to_string(), "unregistered".into()),
+            FeatureLevelRaised { level } => {
+                ("cluster", "features".into(), format!("raised to level {level}"))
+            }
+            // Bookkeeping, and consequences of the above.
+            _ => continue,
+        };
+        if kind != "topic" || !is_own_topic(&name) {
+            changes.note(kind, &name, detail, need);
+        }
+    }
+}
+
+fn kind_of(resource: &Resource) -> &'static str {
+    match resource.kind {
+        ResourceKind::Topic => "topic",
+        ResourceKind::Broker => "broker",
+        ResourceKind::BrokerLogger => "broker-logger",
+        ResourceKind::ClientMetrics => "client-metrics",
+        ResourceKind::Group => "group",
+    }
+}
+
+fn grant(verb: &str, Acl { pattern, grant, .. }: &Acl) -> String {
+    format!(
+        "{verb} {} {} on {}{} {:?} from {}",
+        if grant.allows { "allow" } else { "deny" },
+        grant.operation.word(),
+        pattern.kind.word(),
+        if pattern.is_prefix { " prefix" } else { "" },
+        pattern.name,
+        grant.host
+    )
+}
+
+fn entity_name(entity: &Entity) -> String {
+    let parts = entity.parts().map(|(kind, name)| match name {
+        Name::Default => format!("{kind}=<default>"),
+        Name::Is(name) => format!("{kind}={name}"),
+    });
+    parts.collect::<Vec<_>>().join(",")
+}
