@@ -482,6 +482,26 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "any garbage collector that overlooks a root",
     },
     Mutant {
+        id: "O40",
+        change: "a restore forgets the chunks before a lost tail",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
+        id: "O41",
+        change: "a missing object opens the guard of a take-over",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
+        id: "O42",
+        change: "a restore does not look for the old cluster again before its claim",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
+        id: "O43",
+        change: "a restore forgets the chunks before a lost one",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
         id: "Q01",
         change: "an acknowledgement is answered before its commit",
         known_from: "any response sent from memory",
