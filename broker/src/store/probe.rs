@@ -55,9 +55,11 @@ fn test(store: &Store, is_read_only: bool) -> Result<String> {
     if is_read_only {
         return Ok(format!("list works (read-only). {claim}"));
     }
-    let key = unique_name();
+    let prefix = format!("{}/", unique_name());
+    let key = format!("{prefix}object");
     let put = store.execute(StoreRequest::Create { key: key.clone(), body: vec![BODY] });
     let tested = put.context("cannot put").and_then(|_| test_object(store, &key));
+    let tested = tested.and_then(|()| test_listing(store, &prefix, &key));
     // Also after a failure, which may have had an effect.
     let deleted = store.execute(StoreRequest::Delete { key });
     tested.and(deleted.context("cannot delete"))?;
@@ -76,6 +78,18 @@ fn test_object(store: &Store, key: &str) -> Result<()> {
              version with conditional writes"
         ),
     }
+}
+
+/// The adapter rejects a listing that ignores its prefix or `after`.
+fn test_listing(store: &Store, prefix: &str, key: &str) -> Result<()> {
+    let list = |after| store.execute(StoreRequest::List { prefix: prefix.into(), after });
+    let listed = list(None).context("cannot list")?;
+    ensure!(
+        matches!(&listed, StoreOk::Keys { keys, .. } if *keys == [key]),
+        "a listing lacks the object that was just put; use a store with consistent listings, and \
+         no cache in front of it"
+    );
+    list(Some(key.into())).map(drop).context("cannot continue a listing")
 }
 
 #[cfg(test)]

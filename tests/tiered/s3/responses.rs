@@ -196,6 +196,20 @@ fn foreign_keys_are_skipped_even_if_they_fill_a_page() {
 }
 
 #[test]
+fn config_check_finds_listings_that_are_always_empty() {
+    let (stored, empty) = ("ETag: \"1\"\nx-amz-request-id: 1", (200, "", "<ListBucketResult/>"));
+    let read = (206, "Content-Range: bytes 2-9/51", "itten by");
+    let exists = (412, "", &*error("PreconditionFailed"));
+    let (endpoint, heads) =
+        serve_with_headers(&[empty, (200, stored, ""), read, exists, empty, (204, "", "")]);
+    let server = [("AWS_ENDPOINT_URL", &*endpoint), ("AWS_ALLOW_HTTP", "true")];
+    let (dir, variables) = (crate::shell::scratch(), [&KEYS[..], &server].concat());
+    let (passes, said) = crate::tiers::check(dir.path(), "s3://bucket", &[], &variables);
+    assert!(!passes && said.contains("a listing lacks the object"), "{said}");
+    assert!(heads.try_iter().last().is_some_and(|head| head.starts_with("DELETE")));
+}
+
+#[test]
 fn a_missing_permission_on_the_kms_key_is_named() {
     let message = "User: arn:aws:iam::1:user/a is not authorized to perform: kms:Decrypt";
     let body = format!("<Error><Code>AccessDenied</Code><Message>{message}</Message></Error>");
