@@ -1,7 +1,7 @@
 //! The object store of tiered storage: an S3 bucket or a directory.
 //!
 //! A [`Store`] only moves bytes. It sends each request once, and reports a success or a missing
-//! object only if the store has proved it. Retries, concurrency and the verification of what is read
+//! object only if the store has proved it. Retries, concurrency and the verification of reads
 //! belong to its caller (`sordini_core::seam::store`).
 
 #![warn(missing_docs)]

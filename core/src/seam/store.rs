@@ -1,8 +1,9 @@
 //! The object store: the third device of the machine, beside disk and network.
 //!
 //! The adapter only moves bytes, and sends each request once. Timeouts, retries, concurrency and
-//! checksums belong to the core, so the simulated policy is the real one. Requests complete in any
-//! order. One that has failed or timed out may still take effect, even after this process has ended.
+//! the verification of reads belong to the core, so the simulated policy is the real one. Requests
+//! complete in any order. One that has failed or timed out may still take effect, even after this
+//! process has ended.
 
 use bytes::Bytes;
 
@@ -28,7 +29,7 @@ pub enum StoreRequest {
     Put { key: String, body: Vec<Bytes> },
     /// The same, but fails with [`StoreErrorKind::Exists`] if the key has an object.
     Create { key: String, body: Vec<Bytes> },
-    /// Reads `len` > 0 bytes at `at`, or fewer at the end of the object. Fails beyond its end.
+    /// Reads `len` > 0 bytes at `at`, fewer at the end of the object, and none beyond it.
     Get { key: String, at: u64, len: u64 },
     /// Lists the first keys above `after` that begin with `prefix`, which ends with a slash.
     List { prefix: String, after: Option<String> },
@@ -51,11 +52,11 @@ pub enum StoreOk {
 /// Why a request has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoreErrorKind {
-    /// There is no such object or bucket.
+    /// The store says that the key of a [`StoreRequest::Get`] has no object.
     NotFound,
     /// A [`StoreRequest::Create`] has found an object.
     Exists,
-    /// The store has rejected the request, which had no effect.
+    /// The request was rejected, and had no effect. Also if the bucket or directory is missing.
     Refused,
     /// The request may have taken effect, or may do so later.
     Unknown,

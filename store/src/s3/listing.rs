@@ -42,7 +42,7 @@ impl Page {
     }
 }
 
-/// By bytes, or name by name: servers with directories, such as SeaweedFS, put `a/z` before `a.txt`.
+/// By bytes, or name by name: SeaweedFS, which has directories, puts `a/z` before `a.txt`.
 fn ascends<'a>(keys: impl Iterator<Item = &'a str> + Clone) -> bool {
     keys.clone().is_sorted_by(|a, b| a < b)
         || keys.is_sorted_by(|a, b| a.split('/').lt(b.split('/')))

@@ -1,8 +1,8 @@
 //! A prefix in an S3 bucket.
 //!
-//! `object_store` signs the requests and renews the credentials, but its S3 client is not used. That
-//! follows redirects, cannot send `Content-MD5`, takes any XML document for an empty listing, and
-//! fails a whole page for one key that is not a valid path.
+//! `object_store` signs the requests and renews the credentials, but its S3 client is not used.
+//! That follows redirects, cannot send `Content-MD5`, takes any XML document for an empty listing,
+//! and fails a whole page for one key that is not a valid path.
 
 mod credentials;
 mod diagnosis;
