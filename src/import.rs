@@ -63,12 +63,12 @@ pub fn run(args: &ImportArgs) -> Result<()> {
 
 /// Prints what was written, and what was left out or changed.
 pub fn show(report: &Report, data: &Path) -> Result<()> {
-    let list: String = match &report.notes[..] {
+    let notes: String = match &report.notes[..] {
         [] => "Nothing was left out or changed.\n".into(),
-        notes => notes.iter().fold("Left out or changed:\n".into(), |all, note| all + &item(note)),
+        notes => format!("Left out or changed:\n{}", list(notes)),
     };
     Ok(print(&format!(
-        "copied {} with {} ({}) to {}\nIt is the data directory of node {} in cluster {}.\n{list}",
+        "copied {} with {} ({}) to {}\nIt is the data directory of node {} in cluster {}.\n{notes}",
         count(report.topics, "topic"),
         count(report.partitions, "partition"),
         size(report.bytes),
@@ -76,6 +76,11 @@ pub fn show(report: &Report, data: &Path) -> Result<()> {
         report.node.0,
         report.cluster_id,
     ))?)
+}
+
+/// Notes as a list.
+pub fn list(notes: &[String]) -> String {
+    notes.iter().map(|note| item(note)).collect()
 }
 
 /// A note as a list item. It may go on in indented lines; everything else is escaped.

@@ -104,6 +104,14 @@ impl dyn Disk + '_ {
         self.stat(path).is_ok()
     }
 
+    /// For a guard: only a path that is known to lead nowhere is absent.
+    pub(crate) fn is_absent(&self, path: &Path) -> Result<bool> {
+        match self.stat(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(true),
+            stat => stat.map(|_| false).with_context(|| format!("cannot read {}", path.display())),
+        }
+    }
+
     pub(crate) fn is_dir(&self, path: &Path) -> bool {
         self.stat(path).is_ok_and(|stat| stat.is_dir)
     }

@@ -70,7 +70,7 @@ pub fn groups(host: &dyn Host, dirs: &[PathBuf], target: &Path) -> Result<Report
         script += &partition.share_resets(metadata, &mut report);
         segments.push((name, partition.segment(metadata, host.now_ms(), &mut report)));
     }
-    let is_new = !disk.exists(target) || disk.names(target)?.is_empty();
+    let is_new = disk.is_absent(target)? || disk.names(target)?.is_empty();
     ensure!(is_new, "{} is not empty: choose a new directory", target.display());
     disk.create_dirs(target)?;
     for (name, segment) in segments {

@@ -2,7 +2,7 @@
 
 use super::{System, store};
 use crate::output::visible;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use sordini_backup::import::Target;
 use sordini_backup::restore::{self, Access};
 use sordini_broker::testing::DataImage;
@@ -36,7 +36,15 @@ pub fn prepare(spec: &mut BrokerSpec, url: &str) -> Result<()> {
         skip_damaged: false,
     };
     let system = System::default().with_store(store::open(url, true, &target.config)?);
-    let report = restore::from_store(&system, None, &target, Access::ReadOnly)?;
+    let report = restore::from_store(&system, None, &target, Access::ReadOnly).map_err(
+        |error| match error.to_string().contains("--skip-damaged") {
+            true => anyhow!(
+                "{error}. A fork skips nothing: use `sordini restore {url} --read-only \
+                 --skip-damaged`, and serve its result"
+            ),
+            false => error,
+        },
+    )?;
     for note in report.notes.iter().filter(|note| !ADVICE.iter().any(|a| note.starts_with(a))) {
         eprintln!("sordini: {}", visible(note));
     }

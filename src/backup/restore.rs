@@ -1,10 +1,11 @@
 //! `sordini restore`: its options.
 
 use super::{System, store};
-use crate::import::{TargetArgs, show};
+use crate::import::{TargetArgs, list, show};
+use crate::output::{count, print, size};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use sordini_backup::restore::{self, Access, Point};
+use sordini_backup::restore::{Access, Plan, Point};
 use sordini_client::time::parse_time;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -38,9 +39,13 @@ pub struct RestoreArgs {
     /// With data directories: make the result the writer of their object store
     #[arg(long, value_name = "URL")]
     take_over: Option<String>,
-    /// Take the object store over without checking that its cluster has stopped
+    /// Take the object store over without checking that its cluster has stopped, or that the
+    /// directories have all its records
     #[arg(long)]
     force: bool,
+    /// Verify the source, run the checks, and show what would be lost. Nothing is written
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -51,26 +56,60 @@ pub fn run(args: &RestoreArgs) -> Result<()> {
     let target = args.target.prepare(&args.data)?;
     let source_url =
         args.dirs.iter().filter_map(|dir| dir.to_str()).find(|dir| dir.contains("://"));
-    let Some(url) = source_url.or(args.take_over.as_deref()) else {
-        ensure!(!args.force, "--force applies to an object store: add --take-over URL, or omit it");
-        return show(&restore::run(&System::default(), &args.dirs, &point, &target)?, &args.data);
-    };
+    let url = source_url.or(args.take_over.as_deref());
+    ensure!(
+        url.is_some() || !args.force,
+        "--force applies to an object store: add --take-over URL, or omit it"
+    );
     if source_url.is_some() {
         let is_alone = args.dirs.len() == 1 && args.take_over.is_none();
         ensure!(is_alone, "an object store is restored alone: omit other sources and --take-over");
         ensure!(point.offsets.is_empty(), "a recovery point is restored whole: omit --offset");
     }
-    let access = match (args.read_only, args.force) {
+    let access = match (args.read_only || url.is_none(), args.force) {
         (true, _) => Access::ReadOnly,
         (false, true) => Access::Force,
         (false, false) => Access::TakeOver,
     };
-    let system = System::default().with_store(store::open(url, args.read_only, &target.config)?);
-    let report = match source_url {
-        Some(_) => restore::from_store(&system, args.until, &target, access)?,
-        None => restore::run_with(&system, &args.dirs, &point, &target, access)?,
+    let mut system = System::default();
+    if let Some(url) = url {
+        let is_read_only = args.read_only || args.dry_run;
+        system = system.with_store(store::open(url, is_read_only, &target.config)?);
+    }
+    let mut plan = match source_url {
+        Some(_) => Plan::from_store(&system, args.until, &target, access)?,
+        None => Plan::from_dirs(&system, &args.dirs, &point, &target, access)?,
     };
-    show(&report, &args.data)
+    // Otherwise damaged files end the copy, before anything is lost.
+    if args.dry_run || args.take_over.is_some() && target.skip_damaged {
+        plan.verify(&system)?;
+    }
+    if args.dry_run {
+        return preview(&plan, args, access);
+    }
+    if url.is_some() && !plan.notes().is_empty() {
+        eprint!(
+            "sordini: nothing is written yet. This restore will leave out or change:\n{}",
+            list(plan.notes())
+        );
+    }
+    show(&plan.execute(&system)?, &args.data)
+}
+
+fn preview(plan: &Plan, args: &RestoreArgs, access: Access) -> Result<()> {
+    let notes = match plan.notes() {
+        [] => "No record would be left out.\n".into(),
+        notes => format!("Left out or changed:\n{}", list(notes)),
+    };
+    Ok(print(&format!(
+        "would copy {} with {} (up to {}) to {}{}\n{notes}Nothing was written. The restore also \
+         reports open transactions, and what retention will delete.\n",
+        count(plan.topics(), "topic"),
+        count(plan.partitions(), "partition"),
+        size(plan.bytes()),
+        args.data.display(),
+        if access == Access::ReadOnly { "" } else { ", and take the object store over" },
+    ))?)
 }
 
 fn time(text: &str) -> Result<i64> {

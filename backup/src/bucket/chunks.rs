@@ -1,14 +1,30 @@
-//! Reads the batches of a partition whose segments are chunks in the store, a chunk at a time.
+//! Reads the batches of chunks in the store, a chunk at a time.
 
+use super::{REREAD_MS, download, get, reread, slice};
 use crate::host::{Course, Host};
 use crate::import::batches::{Damage, Origin, Take};
 use crate::import::kafka::KafkaLog;
 use anyhow::{Result, ensure};
-use bytes::Bytes;
-use sordini_core::chunk::Footer;
+use bytes::{Buf, Bytes};
+use sordini_core::chunk::{Block, Footer};
 use sordini_core::metadata::remote::Chunk;
 use sordini_wire::batch::Batch;
 use std::sync::atomic::Ordering::Relaxed;
+
+/// The size of the reads that search for the end of an object.
+const PROBE_BYTES: u64 = 16 << 10;
+/// No footer is larger, and no object.
+const FOOTER_BYTES_MAX: u64 = 64 << 20;
+const OBJECT_BYTES_MAX: u64 = 1 << 40;
+
+/// A segment that is an object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stored {
+    pub key: String,
+    pub chunk: Chunk,
+    /// Its verified bytes, if they were kept.
+    pub body: Option<Bytes>,
+}
 
 /// Like [`crate::import::batches::read`].
 pub fn read<'a>(
@@ -18,11 +34,15 @@ pub fn read<'a>(
     take: &mut Take<'_, 'a>,
 ) -> Result<Damage> {
     let (mut damage, mut next) = (Damage::default(), 0);
-    for (segment, (key, chunk)) in log.segments.iter().zip(&log.chunks) {
+    for (segment, Stored { key, chunk, body }) in log.segments.iter().zip(&log.chunks) {
         ensure!(!course.is_over.load(Relaxed), "cancelled");
-        let len = chunk.bytes + u64::from(chunk.footer_bytes);
-        let batches = super::get(host, key, 0..len, &|bytes| verify(chunk, &bytes))?;
-        course.done.fetch_add(chunk.bytes, Relaxed);
+        let batches = match body {
+            Some(body) => {
+                course.done.fetch_add(chunk.bytes, Relaxed);
+                verify(chunk, body)
+            }
+            None => download(host, key, 0..size(chunk), course, &|bytes| verify(chunk, &bytes))?,
+        };
         if batches.is_none() {
             damage.places.push(format!("{}: {key} is missing or corrupt", log.path.display()));
             *damage.tail_bytes.get_or_insert(0) += chunk.bytes;
@@ -41,6 +61,64 @@ pub fn read<'a>(
         }
     }
     Ok(damage)
+}
+
+/// The bytes of a chunk; `None` if it is missing or corrupt.
+pub fn fetch(host: &dyn Host, key: &str, chunk: &Chunk, course: &Course) -> Result<Option<Bytes>> {
+    download(host, key, 0..size(chunk), course, &|bytes| verify(chunk, &bytes).map(|_| bytes))
+}
+
+/// The last batch that a chunk is listed with; `None` if it is missing or corrupt.
+pub fn last_batch(host: &dyn Host, key: &str, chunk: &Chunk) -> Result<Option<Batch>> {
+    let footer = get(host, key, chunk.bytes..size(chunk), &|bytes| Footer::verify(chunk, &bytes))?;
+    let mut blocks = footer.into_iter().flat_map(|footer| footer.blocks);
+    let Some(block) = blocks.find(|block| block.next >= chunk.next) else { return Ok(None) };
+    let batches = reread(host, &REREAD_MS, &|| batches_of(host, key, &block))?;
+    Ok(batches.into_iter().flatten().rfind(|batch| batch.base_offset() < chunk.next.wire()))
+}
+
+/// The last batch of a chunk that no manifest describes; `None` if it is missing or corrupt.
+pub fn last_unlisted_batch(host: &dyn Host, key: &str) -> Result<Option<Batch>> {
+    reread(host, &REREAD_MS, &|| {
+        let Some(end) = measure(host, key)?.and_then(|size| size.checked_sub(4)) else {
+            return Ok(None);
+        };
+        let len = slice(host, key, end, 4)?.and_then(|mut bytes| bytes.try_get_u32().ok());
+        let is_possible = |len: &u64| (1..=FOOTER_BYTES_MAX.min(end)).contains(len);
+        let Some(len) = len.map(u64::from).filter(is_possible) else { return Ok(None) };
+        let bytes = end + 4 - len;
+        let footer = slice(host, key, bytes, len)?.unwrap_or_default();
+        // Nothing has the footer's checksum, but the block must have the one in it.
+        let chunk = Chunk { bytes, footer_crc: crc32fast::hash(&footer), ..Chunk::default() };
+        let Some(block) = Footer::verify(&chunk, &footer).and_then(|mut found| found.blocks.pop())
+        else {
+            return Ok(None);
+        };
+        Ok(batches_of(host, key, &block)?.and_then(|mut batches| batches.pop()))
+    })
+}
+
+/// The size of an object, by bisection: neither a listing nor a response has it.
+fn measure(host: &dyn Host, key: &str) -> Result<Option<u64>> {
+    let (mut low, mut high) = (0_u64, OBJECT_BYTES_MAX);
+    while low < high {
+        let at = (32 * low).min(low.midpoint(high));
+        match slice(host, key, at, PROBE_BYTES)?.map(|bytes| bytes.len() as u64) {
+            None => return Ok(None),
+            Some(0) => high = at,
+            Some(PROBE_BYTES..) => low = at + PROBE_BYTES,
+            Some(len) => return Ok(Some(at + len)),
+        }
+    }
+    Ok(Some(low))
+}
+
+fn batches_of(host: &dyn Host, key: &str, block: &Block) -> Result<Option<Vec<Batch>>> {
+    Ok(slice(host, key, block.at, block.len.max(1).into())?.and_then(|bytes| block.verify(bytes)))
+}
+
+fn size(chunk: &Chunk) -> u64 {
+    chunk.bytes + u64::from(chunk.footer_bytes)
 }
 
 fn verify(chunk: &Chunk, bytes: &Bytes) -> Option<Vec<Batch>> {

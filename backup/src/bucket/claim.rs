@@ -2,18 +2,13 @@
 //!
 //! A copy of a cluster never keeps its identity: two writers would delete each other's objects.
 
-use super::{get, list, retry};
-use crate::host::{Host, Total};
-use anyhow::{Context, Result, ensure};
-use sordini_core::metadata::remote::{Heartbeat, OWNER_PREFIX, Owner};
+use super::survey::{self, Survey};
+use super::{absent, get, retry, watch};
+use crate::host::Host;
+use anyhow::{Context, Result, bail};
+use sordini_core::metadata::remote::Owner;
 use sordini_core::seam::store::{StoreErrorKind, StoreRequest};
-use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
-
-/// A cluster counts as stopped once it has missed so many heartbeats.
-const MISSED_HEARTBEATS: u64 = 3;
-/// The clocks of that cluster and of this machine are assumed to agree within this, ms.
-const SKEW_MS: u64 = 300_000;
+use sordini_mutant::mutant;
 
 /// What the restored cluster may do with the object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,72 +21,93 @@ pub enum Access {
     Force,
 }
 
+/// The claim of a restore's result, before it is written.
+pub struct Succession {
+    pub owner: Owner,
+    pub access: Access,
+    /// The store on which the restore is based.
+    survey: Survey,
+}
+
 /// The claim for a copy, which matches no object and so permits no write.
 pub fn detached(host: &dyn Host, owner: Owner) -> Result<Owner> {
-    Ok(Owner { cluster: u128::from_be_bytes(host.random()?) as u64, ..owner })
+    // A backup keeps its feature level, but never uploads.
+    let cluster = Owner::signing_identity(u128::from_be_bytes(host.random()?) as u64);
+    Ok(Owner { cluster, ..owner })
 }
 
-/// The claim of the prefix's writer.
-pub fn newest(host: &dyn Host) -> Result<Owner> {
-    let number = list(host, OWNER_PREFIX)?.iter().filter_map(|key| Owner::number_of(key)).max();
-    let what = "no cluster has used this URL: pass the exact value of its remote.log.storage.url";
-    read(host, number.context(what)?)
-}
-
-/// The claim that follows `newest`. Nothing is written yet.
-pub fn successor(host: &dyn Host, newest: Owner, access: Access) -> Result<Owner> {
+/// Looks at the whole prefix.
+pub fn survey(host: &dyn Host, access: Access) -> Result<Survey> {
     if access == Access::TakeOver {
-        refuse_running(host)?;
+        return watch::survey(host);
     }
-    let number = newest.number + u64::from(access != Access::ReadOnly);
-    detached(host, Owner { number, ..newest })
+    let keys = Survey::list(host)?;
+    // It guards nothing here, so one that cannot be read must not stop the restore.
+    Ok(Survey { heartbeat: survey::heartbeat(host).unwrap_or(None), ..keys })
 }
 
-/// Takes the prefix over.
-pub fn write(host: &dyn Host, owner: Owner) -> Result<()> {
-    let create = StoreRequest::Create { key: Owner::key(owner.number), body: vec![owner.encode()] };
-    match retry(host, &create, &Some) {
-        // It may be the first attempt of this request.
-        Err(error) if error.kind == StoreErrorKind::Exists => {}
-        created => _ = created.context("cannot take the object store over")?,
-    }
-    ensure!(
-        read(host, owner.number)? == owner,
-        "another restore has just taken the object store over: use its result, or run this again"
-    );
-    Ok(())
+/// Fails if the store is to be taken over while a cluster writes to it.
+pub fn refuse_running(host: &dyn Host, survey: &Survey, access: Access) -> Result<()> {
+    if access == Access::TakeOver { watch::await_silence(host, survey) } else { Ok(()) }
 }
 
-/// The controller's last heartbeat.
-pub fn heartbeat(host: &dyn Host) -> Result<Option<Heartbeat>> {
-    get(host, Heartbeat::KEY, 0..Heartbeat::BYTES_MAX, &|bytes| Heartbeat::decode(&bytes))
+/// The newest intact claim, of those that are listed and the one with this number.
+pub fn newest(host: &dyn Host, survey: &Survey, number: u64) -> Result<Option<Owner>> {
+    let mut numbers = survey.claims.clone();
+    numbers.insert(number);
+    numbers.iter().rev().find_map(|number| read(host, *number).transpose()).transpose()
 }
 
-fn read(host: &dyn Host, number: u64) -> Result<Owner> {
-    let key = Owner::key(number);
-    let owner = get(host, &key, 0..Owner::BYTES_MAX, &|bytes| Owner::decode(&bytes))?;
-    owner.with_context(|| format!("{key} is corrupt: put back an intact version of that object"))
-}
-
-fn refuse_running(host: &dyn Host) -> Result<()> {
-    let Some(first) = heartbeat(host)? else { return Ok(()) };
-    let silence_ms = MISSED_HEARTBEATS * first.interval_ms;
-    if host.now_ms().saturating_sub(first.written_ms) > (silence_ms + SKEW_MS) as i64 {
-        return Ok(());
-    }
-    let (seconds, time) = (silence_ms.div_ceil(1000), host.show_time(first.written_ms));
-    host.warn(&format!(
-        "sordini: a cluster used this store at {time}; watching it for {seconds} s"
-    ));
-    host.run(1, Total::Pieces(seconds, "seconds"), &|host, _, course| {
-        while course.done.fetch_add(1, Relaxed) < seconds && !course.is_over.load(Relaxed) {
-            host.sleep(Duration::from_secs(1));
-            ensure!(
-                heartbeat(host)? == Some(first),
-                "a cluster is still writing to this object store. Stop it first, or restore a copy \
-                 with --read-only. --force takes the store away from it"
-            );
+impl Succession {
+    /// Follows the cluster with the claim `source`. Nothing is written yet.
+    pub fn new(host: &dyn Host, source: Owner, access: Access, survey: Survey) -> Result<Self> {
+        let mut number = source.number;
+        if access != Access::ReadOnly {
+            // A number is in the keys of objects, so not even that of a lost claim is reused.
+            let listed = survey.claims.last().copied().unwrap_or(0);
+            number = number.max(listed).max(survey.newest_writer());
+            loop {
+                number = number.checked_add(1).context("no claim number is left")?;
+                if !absent(host, vec![number], |number| Owner::key(*number))?.is_empty() {
+                    break;
+                }
+            }
         }
-        Ok(())
-    })
+        Ok(Succession { owner: detached(host, Owner { number, ..source })?, access, survey })
+    }
+
+    /// Takes the prefix over, unless the result only reads it.
+    pub fn claim(&self, host: &dyn Host) -> Result<()> {
+        const OVERTAKEN: &str = "another restore has just taken the object store over: use its result, or run this again";
+        match self.access {
+            Access::ReadOnly => return Ok(()),
+            // The old cluster may have come back during the download.
+            Access::TakeOver => mutant!(O42, watch::refuse_changes(host, &self.survey)?, ()),
+            Access::Force => {}
+        }
+        let (owner, key) = (self.owner, Owner::key(self.owner.number));
+        // Some stores ignore the condition of a Create.
+        if absent(host, vec![&key], |key| key.to_string())?.is_empty() {
+            bail!(OVERTAKEN);
+        }
+        match retry(host, &StoreRequest::Create { key: key.clone(), body: vec![owner.encode()] }) {
+            // It may be the first attempt of this request.
+            Err(error) if error.kind == StoreErrorKind::Exists => {}
+            created => {
+                _ = created.context(
+                    "cannot take the object store over: use credentials that may write to it, or \
+                     restore a copy with --read-only",
+                )?
+            }
+        }
+        match read(host, owner.number)? {
+            Some(found) if found == owner => Ok(()),
+            Some(_) => bail!(OVERTAKEN),
+            None => bail!("the object store has confirmed {key}, but does not return it: check it"),
+        }
+    }
+}
+
+fn read(host: &dyn Host, number: u64) -> Result<Option<Owner>> {
+    get(host, &Owner::key(number), 0..Owner::BYTES_MAX, &|bytes| Owner::decode(&bytes))
 }

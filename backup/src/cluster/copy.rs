@@ -71,6 +71,11 @@ impl Copy {
         (self.log.end, self.read_from) = (self.log.start, None);
     }
 
+    /// The leader cannot return a batch that it has given up, and only the backup has it now.
+    pub fn trust_within(&mut self, gap: Range<u64>) {
+        self.is_unproven &= !gap.contains(&self.log.last_batch.base.max(self.log.start));
+    }
+
     fn is_done(&self) -> bool {
         self.is_outdated || self.is_confirmed && self.log.end >= self.target
     }
@@ -182,8 +187,8 @@ impl Copy {
         // The index of a restored segment has 31 bits for an offset.
         let is_full = |part: &Part| part.bytes >= PART_BYTES || next - part.base > i32::MAX as u64;
         // A file with another name, as after `cp -al`, also belongs to another backup.
-        let is_shared = |part: &Part| disk.stat(&dir.join(part.name())).is_ok_and(|s| s.links > 1);
-        if self.log.parts.last().is_none_or(|part| is_full(part) || is_shared(part)) {
+        let is_own = |part: &Part| disk.stat(&dir.join(part.name())).is_ok_and(|s| s.links <= 1);
+        if self.log.parts.last().is_none_or(|part| is_full(part) || !is_own(part)) {
             disk.create_dirs(&dir)?;
             let generation = place.generation;
             let runs = Vec::new();

@@ -227,7 +227,7 @@ impl Manifest {
             }
             lock => lock.with_context(|| format!("cannot open {}", path.display()))?,
         };
-        if !Manifest::is_in(disk, dir) {
+        if disk.is_absent(&dir.join(BACKUP_MANIFEST))? {
             Manifest { format: FORMAT, ..Manifest::default() }.write(disk, dir)?;
         }
         // A killed run may have left these names in the page cache only.

@@ -195,6 +195,9 @@ fn aim(copies: &mut BTreeMap<Key, Copy>, cut: &Cut, is_first: bool) {
         if is_compacted || !continues || is_first && copy.log.parts.is_empty() {
             copy.reset();
         }
+        for gap in metadata.manifest((*id, *partition as i32)).iter().flat_map(|m| m.gaps()) {
+            copy.trust_within(gap.name.base.0..gap.next.0);
+        }
         if is_first || copy.log.parts.is_empty() {
             copy.horizon = point.horizon.0;
         }

@@ -3,7 +3,8 @@
 
 use super::metadata::{self, KafkaMetadata, KafkaTopic};
 use super::replicas;
-use crate::bucket::claim::Access;
+use crate::bucket::chunks::Stored;
+use crate::bucket::claim::Succession;
 use crate::disk::{Disk, Guard, Lock};
 use crate::host::{Course, Host, Total};
 use crate::text::names;
@@ -11,7 +12,7 @@ use crate::{LOCK_FILE, workers};
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use sordini_core::metadata::remote::{Chunk, Manifest, Owner};
+use sordini_core::metadata::remote::Manifest;
 use sordini_core::metadata::{Metadata, TopicId};
 use sordini_wire::primitive::Uuid;
 use std::collections::{BTreeMap, BTreeSet};
@@ -87,8 +88,12 @@ pub struct KafkaLog {
     pub repairs: Vec<String>,
     /// The damage that hides records after its last segment.
     pub torn: Option<String>,
-    /// If the segments are objects, the key and chunk of each.
-    pub chunks: Vec<(String, Chunk)>,
+    /// If the segments are objects, those.
+    pub chunks: Vec<Stored>,
+    /// Offsets that were given up with the operator's consent. They may have had markers.
+    pub gaps: Vec<Range<u64>>,
+    /// The producers whose commit markers count as aborts, from an offset on.
+    pub rollbacks: BTreeMap<i64, u64>,
     /// The records before the segments, which stay in the object store.
     pub tiered: Manifest,
 }
@@ -110,7 +115,7 @@ pub struct Source {
     /// What a broker of ours knew, but for its topics.
     pub rest: Option<Metadata>,
     /// The claim that the result has on the source's object store.
-    pub store: Option<(Owner, Access)>,
+    pub store: Option<Succession>,
     /// Held so that no broker starts meanwhile.
     pub locks: Vec<Guard>,
     /// The Kafka nodes whose directories were given, in that order.
@@ -303,6 +308,11 @@ impl KafkaLog {
     /// Its log start offset.
     pub fn first(&self) -> u64 {
         self.segments.first().map_or(0, |first| first.base).max(self.start)
+    }
+
+    /// Whether some of these offsets are in [`KafkaLog::gaps`].
+    pub fn has_gap_in(&self, offsets: &Range<u64>) -> bool {
+        self.gaps.iter().any(|gap| gap.start.max(offsets.start) < gap.end.min(offsets.end))
     }
 
     /// Length of its segments.

@@ -147,12 +147,18 @@ fn copy_from(
     let (mut gap, mut is_compacted) = (None, job.is_compacted);
     let damage = read(host, from, course, &mut |batch, origin| {
         let skipped = copy.saved.end.0.max(start)..batch.base_offset() as u64;
-        let is_unexplained = !skipped.is_empty() && skipped.end > from.compacted_through;
+        // A backup has a batch without records where its cluster had a gap.
+        let passed =
+            if batch.records_count() == 0 { batch.next_offset() as u64 } else { skipped.end };
+        let follows_gap = from.has_gap_in(&(skipped.start..passed));
+        let is_unexplained =
+            !skipped.is_empty() && skipped.end > from.compacted_through && !follows_gap;
         // A missing file leaves a gap before the next one. Only compaction leaves any other.
         is_compacted |=
             is_unexplained && !origin.follows_damage && skipped.end > origin.segment.base;
-        let is_hole =
-            origin.follows_damage && !skipped.is_empty() || is_unexplained && !is_compacted;
+        let is_hole = follows_gap
+            || origin.follows_damage && !skipped.is_empty()
+            || is_unexplained && !is_compacted;
         if is_hole {
             copy.doubt();
         }
@@ -166,7 +172,7 @@ fn copy_from(
             copy.abort_before(batch)?;
         }
         let (source, at) = (origin.segment.base, Wall(origin.segment.written_ms));
-        match copy.abort_instead(batch) {
+        match copy.abort_instead(batch).or_else(|| rolled_back(from, batch)) {
             Some(abort) => copy.batch(&abort.view(), source, at)?,
             None => copy.batch(batch, source, at)?,
         }
@@ -174,9 +180,11 @@ fn copy_from(
     })?;
     let copied = copy.saved.end.0.max(start);
     let end = if until.is_some() { copied } else { copied.max(from.end) };
-    let is_short = copied < end && end > from.compacted_through;
+    let ends_in_gap = from.has_gap_in(&(copied..end));
+    let is_short = copied < end && end > from.compacted_through && !ends_in_gap;
     gap = gap.or(is_short.then_some(copied..end));
-    if damage.tail_bytes.is_some() || is_short && !is_compacted || has_lost_decisions {
+    if damage.tail_bytes.is_some() || ends_in_gap || is_short && !is_compacted || has_lost_decisions
+    {
         copy.doubt();
     }
     copy.finish(end)?;
@@ -215,6 +223,25 @@ fn read<'a>(
         true => batches::read(host.disk(), log, course, take),
         false => chunks::read(host, log, course, take),
     }
+}
+
+/// The replacement of a commit marker that a recovery point has taken back.
+fn rolled_back(log: &KafkaLog, batch: &BatchView<'_>) -> Option<Batch> {
+    let from = *log.rollbacks.get(&batch.producer_id())?;
+    if !batch.attributes().control() || (batch.base_offset() as u64) < from {
+        return None;
+    }
+    let whole = Batch::parse(Bytes::copy_from_slice(batch.bytes())).ok()?;
+    let (marker, coordinator) = marker_of(&whole)?;
+    (marker == Marker::Commit).then(|| abort_for(batch, coordinator))
+}
+
+/// An abort marker in the place of a commit marker.
+fn abort_for(commit: &BatchView<'_>, coordinator_epoch: i32) -> Batch {
+    let (id, epoch) = (commit.producer_id(), commit.producer_epoch());
+    let abort = Marker::Abort.batch(commit.max_timestamp(), id, epoch, coordinator_epoch);
+    let abort = abort.base_offset(commit.base_offset());
+    abort.leader_epoch(commit.partition_leader_epoch()).build_batch()
 }
 
 impl<'a> Move<'a> {
@@ -256,7 +283,7 @@ impl<'a> Move<'a> {
 
     /// Aborts as many open transactions as the hole before a batch has offsets for markers.
     fn abort_before(&mut self, next: &BatchView<'_>) -> Result<()> {
-        let room = (next.base_offset() as u64 - self.saved.end.0) as usize;
+        let room = (next.base_offset() as u64).saturating_sub(self.saved.end.0) as usize;
         for id in self.saved.transactions.open().take(room).collect::<Vec<_>>() {
             self.doubted.push((id, self.saved.transactions.first_of(id).expect("it is open").0));
             let (epoch, coordinator) = self.epochs_of(id);
@@ -285,10 +312,7 @@ impl<'a> Move<'a> {
         self.doubtful.remove(&id);
         let first = self.saved.transactions.first_of(id).filter(|_| marker == Marker::Commit)?;
         self.doubted.push((id, first.0));
-        let abort =
-            Marker::Abort.batch(batch.max_timestamp(), id, batch.producer_epoch(), coordinator);
-        let abort = abort.base_offset(batch.base_offset());
-        Some(abort.leader_epoch(batch.partition_leader_epoch()).build_batch())
+        Some(abort_for(batch, coordinator))
     }
 
     /// Aborts the doubtful transactions. With a cut, also ends all others, and returns those.

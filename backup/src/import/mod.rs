@@ -15,7 +15,7 @@ pub(crate) mod replicas;
 mod report;
 mod rights;
 pub(crate) mod settings;
-mod target;
+pub(crate) mod target;
 mod tiered;
 
 use crate::host::{Host, Total};
@@ -185,7 +185,7 @@ pub(crate) fn take(host: &dyn Host, mut source: Source, order: &Order<'_>) -> Re
     let now_ms = host.now_ms();
     let deletions = report::findings(&jobs, &moved, &target.metadata, &config, now_ms, &mut notes);
     settings::expiring(&mut target.metadata, &deletions, order.args.keep_expired, &mut notes)?;
-    if let Some(store) = source.store {
+    if let Some(store) = &source.store {
         tiered::enter(host, &mut target.metadata, store, (&jobs, &moved), &mut notes)?;
     }
     let (topics, partitions) = (source.topics.len() as u64, moved.len() as u64);

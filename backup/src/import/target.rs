@@ -37,6 +37,18 @@ pub fn refuse_overlap(disk: &dyn Disk, sources: &[PathBuf], data: &Path) -> Resu
     }
 }
 
+/// What a restore would refuse later, as far as that shows without a change to the target.
+pub fn refuse_unfit(disk: &dyn Disk, sources: &[PathBuf], data: &Path) -> Result<()> {
+    refuse_overlap(disk, sources, data)?;
+    let is_used = disk.exists(&data.join("checkpoint").join(checkpoint::NAMES[0]));
+    ensure!(
+        !is_used || disk.exists(&data.join(INCOMPLETE)),
+        "{} is not empty: choose a new directory",
+        data.display()
+    );
+    Ok(())
+}
+
 /// Sets the mark, durably. The caller holds the directory's lock.
 pub fn mark(disk: &dyn Disk, data: &Path, jobs: &[Job<'_>]) -> Result<()> {
     let names = jobs.iter().map(|job| job.dir.name.to_string()).collect();
@@ -118,8 +130,8 @@ pub fn make_room(
         let removals = target.checkpoint.removals.iter().filter(|dir| dir.name == job.dir.name);
         let deleted: BTreeSet<_> = removals.map(|dir| dir.log).collect();
         // A power loss may have left the directory without a readable owner.
-        let owner = disk.read(&path.join(OWNER)).ok();
-        let owner = owner.and_then(|text| directory_owner::log_id(&text));
+        let owner = if stat.is_dir { disk.read_text(&path.join(OWNER))? } else { None };
+        let owner = owner.and_then(|text| directory_owner::log_id(text.as_bytes()));
         let is_deleted = owner.map_or(!deleted.is_empty(), |log| deleted.contains(&log));
         let is_log = stat.is_dir
             && !stat.is_symlink

@@ -1,74 +1,99 @@
 //! The tiered records of data directories. They stay in the object store, and the restored
 //! manifests list them.
 
+use super::choice::without_tails;
+use super::later::name_of;
+use super::salvage::Layout;
+use super::takeover::{self, Newest};
 use super::{Access, Found, Point};
-use crate::bucket::{claim, missing, point};
+use crate::bucket::claim::{self, Succession};
+use crate::bucket::inventory::Inventory;
+use crate::bucket::point::Index;
+use crate::bucket::survey::Survey;
 use crate::host::Host;
 use crate::import::kafka::{KafkaLog, Place, Source};
 use crate::import::log::Cut;
-use crate::text::names;
 use anyhow::{Context, Result, ensure};
-use sordini_core::metadata::PartitionId;
-use sordini_core::metadata::remote::{Chunk, Manifest};
+use sordini_core::metadata::remote::{Chunk, CutEntry, Manifest, Position};
 use sordini_log::Offset;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Gives the logs their manifests, and the result its own claim.
-pub(super) fn attach(host: &dyn Host, found: &mut Found, access: Access) -> Result<()> {
-    let Found { metadata, logs, source, .. } = found;
-    let old = metadata.store_owner().filter(|owner| owner.number > 0);
-    let mut absent = BTreeSet::new();
-    let owner = if access == Access::ReadOnly {
-        old.map(|old| claim::detached(host, old)).transpose()?
-    } else {
-        let old = old.context("the source has never used an object store: omit --take-over")?;
-        let newest = claim::newest(host)?;
-        ensure!(
-            newest.bucket == old.bucket,
-            "--take-over names the object store of another cluster: pass the source's \
-             remote.log.storage.url"
-        );
-        let owner = claim::successor(host, newest, access)?;
-        if access == Access::TakeOver
-            && let Ok(point) = point::choose(host, None, false, &mut Vec::new())
-        {
-            // The new owner deletes that point, which may have the only copy of these records.
-            let ahead = point.index.iter().filter_map(|(&(id, index), entry)| {
-                let local = logs.get(&(id, index as u32)).map_or(0, |log| log.end);
-                let tiered = metadata.manifest((id, index)).map_or(0, |manifest| manifest.end.0);
-                let topic = point.metadata.topic_by_id(id)?;
-                let is_deleted =
-                    metadata.topic_by_id(id).is_none() && metadata.end() > point.metadata.end();
-                (entry.position.end.0 > local.max(tiered) && !is_deleted)
-                    .then(|| format!("{}-{index}", topic.name))
-            });
-            let ahead = names(ahead);
-            ensure!(
-                ahead.is_empty(),
-                "the newest recovery point has later records of {ahead}. Restore from the URL, add \
-                 the directories of other nodes, or give those records up with --force"
-            );
-        }
-        let keys =
-            metadata.manifests().flat_map(|(at, m)| m.chunks.iter().map(move |c| c.name.key(at)));
-        absent = missing(host, keys.collect())?;
-        Some(owner)
-    };
-    source.store = owner.map(|owner| (owner, access));
-    source.notes.extend(owner.map(|_| advice(access).to_owned()));
+pub(super) fn attach(
+    host: &dyn Host,
+    found: &mut Found,
+    access: Access,
+    skips_damage: bool,
+) -> Result<()> {
+    let own = found.metadata.store_owner().filter(|owner| owner.number > 0);
+    if access == Access::ReadOnly {
+        let store = own.map(|own| Succession::new(host, own, access, Survey::default()));
+        found.source.store = store.transpose()?;
+        join(found);
+        return Ok(());
+    }
+    let own = own.context("the source has never used an object store: omit --take-over")?;
+    let survey = claim::survey(host, access)?;
+    let newest = Newest::read(host, &survey, found, access)?;
+    let is_insistent = access == Access::Force && skips_damage;
+    takeover::refuse_foreign(host, (&survey, &newest), (found, own), is_insistent)?;
+    claim::refuse_running(host, &survey, access)?;
+    let notes = takeover::refuse_later(host, (&survey, &newest), (found, own), access)?;
+    found.source.notes.extend(notes);
+    join(found);
+    let donor = newest.point.filter(|point| point.header.id.owner == own.number);
+    let donors = Vec::from_iter(donor.map(|point| without_tails(&point.index)));
+    mend(host, found, &survey, &donors)?;
+    found.source.store = Some(Succession::new(host, own, access, survey)?);
+    Ok(())
+}
+
+/// Puts each manifest before its log.
+fn join(Found { metadata, logs, source, .. }: &mut Found) {
     for (place @ (id, index), manifest) in metadata.manifests() {
-        let name = format!("{}-{index}", metadata.topic_by_id(id).context("no topic")?.name);
+        let (name, end) = (name_of(&[metadata], place), manifest.end.0);
         let log = logs.entry((id, index as u32)).or_default();
         let epoch = log.epoch.map_or(0, |(epoch, _)| epoch).max(manifest.epoch);
         if is_behind(log, manifest) {
-            let end = manifest.end.0;
             source.notes.push(format!("{name} ends with its tiered records, at offset {end}"));
             *log = KafkaLog { start: end, end, ..KafkaLog::default() };
         }
         (log.start, log.epoch) = (log.start.max(manifest.start.0), Some((epoch, log.end)));
         log.tiered = manifest.clone();
         log.tiered.truncate(Offset(log.first()));
-        source.notes.extend(drop_missing(&name, place, &mut log.tiered, &absent));
+        if log.first() > end && !manifest.chunks.is_empty() {
+            source.notes.push(format!(
+                "LOST, since these metadata are older than its log, and lack their chunks: offsets \
+                 {end} to {} of {name}",
+                log.first() - 1
+            ));
+        }
+    }
+}
+
+/// Replaces the chunks that the store no longer has: by merged or repaired ones, or else by gaps.
+fn mend(host: &dyn Host, found: &mut Found, survey: &Survey, donors: &[Index]) -> Result<()> {
+    let Found { metadata, logs, source, lost, .. } = found;
+    let tiered = logs.iter_mut().filter(|(_, log)| !log.tiered.chunks.is_empty());
+    let entry = |manifest: Manifest| {
+        let position = Position { stable: manifest.end, end: manifest.end, ..Position::default() };
+        CutEntry { position, manifest, ..CutEntry::default() }
+    };
+    let all = tiered.map(|(&(id, n), log)| ((id, n as i32), entry(log.tiered.clone()), log));
+    let (all, mut inventory): (Vec<_>, _) = (all.collect(), Inventory::new(survey));
+    let layouts = loop {
+        let layouts = all.iter().map(|(at, entry, _)| Layout::of(*at, entry, donors, &inventory));
+        let layouts: Vec<Layout> = layouts.collect();
+        if !inventory.look_for(host, layouts.iter().flat_map(Layout::objects))? {
+            break layouts;
+        }
+    };
+    for ((place, entry, log), layout) in all.into_iter().zip(layouts) {
+        log.tiered = layout.manifest(&entry.manifest);
+        for loss in layout.losses() {
+            source.notes.push(loss.describe(host, &name_of(&[metadata], place)));
+            lost.push((place, loss.offsets));
+        }
     }
     Ok(())
 }
@@ -81,22 +106,6 @@ fn is_behind(log: &KafkaLog, manifest: &Manifest) -> bool {
     log.end < manifest.start.0
         || is_older
         || log.end < manifest.end.0 && last <= Some(manifest.epoch)
-}
-
-/// A manifest has no gaps, so it begins after its last missing chunk. Returns the note.
-pub(super) fn drop_missing(
-    name: &str,
-    place: PartitionId,
-    manifest: &mut Manifest,
-    missing: &BTreeSet<String>,
-) -> Option<String> {
-    let last =
-        manifest.chunks.iter().rposition(|chunk| missing.contains(&chunk.name.key(place)))?;
-    let (from, Chunk { name: chunk, next, .. }) = (manifest.start, manifest.chunks[last]);
-    manifest.start = next;
-    manifest.chunks.drain(..=last);
-    let (to, key) = (next.0 - 1, chunk.key(place));
-    Some(format!("LOST, since {key} has expired or is missing: offsets {from} to {to} of {name}"))
 }
 
 /// Only local records are scanned and rewritten, so no partition can end among its tiered ones.
@@ -132,8 +141,8 @@ pub(super) fn advice(access: Access) -> &'static str {
         }
         Access::TakeOver | Access::Force => {
             "tiered records stay in the object store, which now belongs to this cluster: start all \
-             nodes with remote.log.storage.system.enable=true and that remote.log.storage.url. It \
-             then deletes the objects that were not restored"
+             nodes with remote.log.storage.system.enable=true and that remote.log.storage.url. The \
+             objects that were not restored stay there until you run `sordini store clean`"
         }
     }
 }

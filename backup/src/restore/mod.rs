@@ -6,28 +6,37 @@
 //! If the source was a cluster it gets a new cluster ID, so that no old replica can join it.
 
 mod bucket;
+mod choice;
 mod directory;
 mod history;
+mod later;
+mod plan;
 mod rewind;
+mod salvage;
+mod takeover;
 
 pub use crate::bucket::claim::Access;
+pub use plan::Plan;
 pub use rewind::Point;
 
 use crate::cluster::manifest::Manifest;
 use crate::host::Host;
 use crate::import::kafka::{KafkaLog, Source};
-use crate::import::log::Cut;
 use crate::import::metadata::{KafkaTopic, Replicas};
 use crate::import::settings::NOT_CARRIED;
-use crate::import::{Order, Report, TRANSACTION_TOPIC, Target, apply, new_id, take};
+use crate::import::{Report, Target, apply, new_id};
 use crate::text::names;
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use directory::{Directory, Replica};
 use sordini_core::config::remote::is_tiered;
-use sordini_core::metadata::{Metadata, MetadataRecord, Resource, ResourceKind, TopicId};
+use sordini_core::metadata::remote::CutId;
+use sordini_core::metadata::{
+    Metadata, MetadataRecord, PartitionId, Resource, ResourceKind, TopicId,
+};
 use sordini_core::seam::NodeId;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 /// More producer IDs than a cluster gives out between a backup and its restore.
@@ -39,8 +48,10 @@ pub(crate) struct Found {
     pub logs: BTreeMap<(TopicId, u32), KafkaLog>,
     node: Option<NodeId>,
     origin: Origin,
-    /// Only its locks and notes are set.
+    /// Only its locks, notes and claim are set.
     source: Source,
+    /// The offsets whose objects are missing or corrupt.
+    lost: Vec<(PartitionId, Range<u64>)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -50,7 +61,7 @@ enum Origin {
     /// A backup over the network. No transaction that is open in it had committed.
     Backup,
     /// A recovery point, of which the same is true.
-    Bucket,
+    Bucket(CutId),
     /// Replicas, each with its own lag.
     Nodes,
 }
@@ -69,21 +80,7 @@ pub fn run_with(
     target: &Target,
     access: Access,
 ) -> Result<Report> {
-    let found = match dirs {
-        [dir] if Manifest::is_in(host.disk(), dir) => {
-            ensure!(
-                access == Access::ReadOnly,
-                "this backup has all its records, and needs a new prefix: omit --take-over"
-            );
-            backup(host, dir)?
-        }
-        dirs => {
-            let mut found = stopped_nodes(host, dirs)?;
-            history::attach(host, &mut found, access)?;
-            found
-        }
-    };
-    write(host, found, dirs, point, target)
+    Plan::from_dirs(host, dirs, point, target, access)?.execute(host)
 }
 
 /// Restores the newest recovery point in the host's object store that is not later than `until_ms`.
@@ -93,41 +90,7 @@ pub fn from_store(
     target: &Target,
     access: Access,
 ) -> Result<Report> {
-    write(host, bucket::find(host, until_ms, target, access)?, &[], &Point::default(), target)
-}
-
-fn write(
-    host: &dyn Host,
-    found: Found,
-    dirs: &[PathBuf],
-    point: &Point,
-    target: &Target,
-) -> Result<Report> {
-    let (origin, node) = (found.origin, found.node.unwrap_or(NodeId(1)));
-    let is_clustered =
-        matches!(origin, Origin::Nodes | Origin::Bucket) || !found.metadata.nodes().is_empty();
-    let mut source = source(host, found, is_clustered)?;
-    if let Some((topic, index)) = point.offsets.keys().find(|p| !source.logs.contains_key(p)) {
-        bail!("--offset {topic}-{index}: the backup has no such partition");
-    }
-    let is_rewound = point.time_ms.is_some() || !point.offsets.is_empty();
-    let mut cuts = match origin {
-        Origin::Broker if !is_rewound => None,
-        Origin::Backup | Origin::Bucket if !is_rewound => Some(BTreeMap::new()),
-        _ => Some(rewind::plan(host, &mut source, point, is_clustered)?),
-    };
-    cuts.iter().try_for_each(|cuts| history::refuse_rewind(&source, point, cuts))?;
-    // Their state is of another instant than the partitions, whose transactions are all ended.
-    let coordinators = source.logs.iter().filter(|((topic, _), _)| topic == TRANSACTION_TOPIC);
-    if let Some(cuts) = cuts.as_mut().filter(|_| coordinators.clone().next().is_some()) {
-        let emptied = Cut { end: Some(0), ..Cut::default() };
-        cuts.extend(coordinators.map(|(place, _)| (place.clone(), emptied.clone())));
-        source.notes.push(
-            "transactional IDs were reset: each gets a new producer ID when its producer restarts"
-                .into(),
-        );
-    }
-    take(host, source, &Order { sources: dirs, args: target, node, cuts })
+    Plan::from_store(host, until_ms, target, access)?.execute(host)
 }
 
 fn backup(host: &dyn Host, dir: &Path) -> Result<Found> {
@@ -139,7 +102,11 @@ fn backup(host: &dyn Host, dir: &Path) -> Result<Found> {
     source.notes.extend(snapshot.omissions());
     let mut logs = BTreeMap::new();
     for log in &manifest.logs {
-        logs.insert((log.id()?, log.partition), log.source(dir));
+        // The cluster had given these offsets up, perhaps with the markers among them.
+        let manifest = snapshot.metadata.manifest((log.id()?, log.partition as i32));
+        let gaps = manifest.iter().flat_map(|m| m.gaps()).map(|gap| gap.name.base.0..gap.next.0);
+        let copied = KafkaLog { gaps: gaps.collect(), ..log.source(dir) };
+        logs.insert((log.id()?, log.partition), copied);
     }
     let metadata = snapshot.metadata;
     let tiered =
@@ -151,7 +118,8 @@ fn backup(host: &dyn Host, dir: &Path) -> Result<Found> {
              give the cluster a new remote.log.storage.url: {tiered}"
         ));
     }
-    Ok(Found { node: first_node(&metadata), metadata, logs, origin: Origin::Backup, source })
+    let node = first_node(&metadata);
+    Ok(Found { node, metadata, logs, origin: Origin::Backup, source, lost: Vec::new() })
 }
 
 fn first_node(metadata: &Metadata) -> Option<NodeId> {
@@ -203,7 +171,7 @@ pub(crate) fn stopped_nodes(host: &dyn Host, paths: &[PathBuf]) -> Result<Found>
     }
     let logs = best.into_iter().map(|(key, replica)| (key, replica.log)).collect();
     let origin = if is_clustered { Origin::Nodes } else { Origin::Broker };
-    Ok(Found { metadata, logs, node, origin, source })
+    Ok(Found { metadata, logs, node, origin, source, lost: Vec::new() })
 }
 
 /// What the nodes that were not given may have had.
@@ -265,7 +233,12 @@ fn losses(
 }
 
 /// The topics as if they came from elsewhere, and the rest of the metadata.
-fn source(host: &dyn Host, found: Found, is_clustered: bool) -> Result<Source> {
+fn source(
+    host: &dyn Host,
+    found: Found,
+    is_clustered: bool,
+    advice: &mut Vec<String>,
+) -> Result<Source> {
     let Found { metadata, mut logs, mut source, origin, .. } = found;
     let mut unfinished = Vec::new();
     for topic in metadata.topics() {
@@ -304,7 +277,7 @@ fn source(host: &dyn Host, found: Found, is_clustered: bool) -> Result<Source> {
     let old = metadata.cluster_id().context("the metadata have no cluster ID")?;
     let id = if is_clustered { new_id(host)?.to_string() } else { old.to_owned() };
     if is_clustered {
-        source.notes.push(format!(
+        advice.push(format!(
             "the cluster ID was {old} and is now {id}: change cluster.id if it is configured, and \
              restart all clients. Other nodes must join with empty data directories"
         ));

@@ -1,0 +1,119 @@
+//! What a prefix holds, as far as its listings and its heartbeat show.
+
+use super::{confirmed_page, get};
+use crate::host::{Host, Total};
+use crate::workers;
+use anyhow::{Result, ensure};
+use sordini_core::metadata::PartitionId;
+use sordini_core::metadata::remote::{
+    CHUNK_PREFIX, CUT_PREFIX, ChunkName, CutId, Heartbeat, OWNER_PREFIX, Owner,
+};
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// Some first characters of topic IDs, in order. They split a long listing into parallel ones.
+const SPLITS: &str = "37BFJNRVZcgkosw";
+
+/// A chunk of a manifest or of a tail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Object {
+    pub place: PartitionId,
+    pub is_tail: bool,
+    pub name: ChunkName,
+}
+
+/// See the module. Keys that are not Sordini's are left out.
+#[derive(Clone, Debug, Default)]
+pub struct Survey {
+    pub claims: BTreeSet<u64>,
+    pub points: BTreeSet<CutId>,
+    pub objects: BTreeSet<Object>,
+    /// `None` if it is missing or corrupt.
+    pub heartbeat: Option<Heartbeat>,
+}
+
+impl Object {
+    pub fn key(&self) -> String {
+        if self.is_tail { self.name.tail_key(self.place) } else { self.name.key(self.place) }
+    }
+
+    fn parse(key: &str) -> Option<Object> {
+        let tail = ChunkName::parse_tail(key);
+        let (place, name) = tail.or_else(|| ChunkName::parse(key))?;
+        Some(Object { place, is_tail: tail.is_some(), name })
+    }
+}
+
+impl Survey {
+    /// Lists everything. The heartbeat is left to the caller.
+    pub(super) fn list(host: &dyn Host) -> Result<Survey> {
+        let mut survey = Survey::default();
+        for prefix in [OWNER_PREFIX, CUT_PREFIX, CHUNK_PREFIX] {
+            let (keys, has_more) = confirmed_page(host, prefix, None)?;
+            survey.add(&keys);
+            if let Some(last) = keys.last().filter(|_| has_more) {
+                survey.list_rest(host, prefix, last)?;
+            }
+        }
+        Ok(survey)
+    }
+
+    fn list_rest(&mut self, host: &dyn Host, prefix: &str, last: &str) -> Result<()> {
+        let splits = SPLITS.chars().map(|first| format!("{prefix}{first}"));
+        let splits: Vec<String> = splits.filter(|split| **split > *last).collect();
+        let starts = [last.to_owned()].into_iter().chain(splits.clone());
+        let ranges: Vec<_> = starts.zip(splits.into_iter().map(Some).chain([None])).collect();
+        let total = Total::Pieces(ranges.len() as u64, "ranges of keys listed");
+        let parts = workers::run(host, ranges, total, |host, (mut after, end), course| {
+            let mut part = Survey::default();
+            loop {
+                ensure!(!course.is_over.load(Relaxed), "cancelled");
+                let (mut keys, has_more) = confirmed_page(host, prefix, Some(&after))?;
+                part.add(&keys);
+                match keys.pop().filter(|key| has_more && end.as_ref().is_none_or(|e| key < e)) {
+                    Some(key) => after = key,
+                    None => break,
+                }
+            }
+            course.done.fetch_add(1, Relaxed);
+            Ok(part)
+        })?;
+        parts.into_iter().for_each(|part| self.merge(part));
+        Ok(())
+    }
+
+    pub(super) fn add(&mut self, keys: &[String]) {
+        for key in keys {
+            self.claims.extend(Owner::number_of(key));
+            self.points.extend(CutId::parse(key));
+            self.objects.extend(Object::parse(key));
+        }
+    }
+
+    fn merge(&mut self, other: Survey) {
+        self.claims.extend(other.claims);
+        self.points.extend(other.points);
+        self.objects.extend(other.objects);
+    }
+
+    /// The recovery points that are listed, and the one that the heartbeat names.
+    pub fn named_points(&self) -> BTreeSet<CutId> {
+        let named = self.heartbeat.map(|heartbeat| heartbeat.cut).filter(|cut| cut.owner > 0);
+        self.points.iter().copied().chain(named).collect()
+    }
+
+    /// The highest claim number under which a cluster has written anything; 0 if there is none.
+    pub fn newest_writer(&self) -> u64 {
+        let objects = self.objects.iter().map(|object| object.name.owner);
+        objects.chain(self.named_points().last().map(|id| id.owner)).max().unwrap_or(0)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.claims.is_empty() && self.newest_writer() == 0 && self.heartbeat.is_none()
+    }
+}
+
+/// The controller's last heartbeat.
+pub(super) fn heartbeat(host: &dyn Host) -> Result<Option<Heartbeat>> {
+    get(host, Heartbeat::KEY, 0..Heartbeat::BYTES_MAX, &|bytes| Heartbeat::decode(&bytes))
+}
