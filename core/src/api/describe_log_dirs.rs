@@ -4,10 +4,14 @@
 //! takes no new partitions (KIP-1066).
 //!
 //! Null asks for all topics. What is asked for and not there is left out; nothing is refused.
+//!
+//! A request with [`TRAFFIC_TAG`] or [`REMOTE_TAG`] gets more figures in that tagged field.
 
 use crate::acl::Operation;
 use crate::metadata::Topic;
 use crate::metadata::draft::Admin;
+use crate::metadata::remote::Manifest;
+use bytes::Bytes;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_log_dirs::{
@@ -15,24 +19,41 @@ use sordini_wire::message::describe_log_dirs::{
     DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 
+/// Sordini's extension, in big-endian `u64`. A directory has the node's uptime in ms. A partition
+/// has the bytes and the records that were produced to this replica, and the bytes that were
+/// fetched from it, since the node started.
+pub const TRAFFIC_TAG: u32 = 10_000;
+/// Sordini's extension. A partition has its bytes in the object store, as a big-endian `u64`.
+pub const REMOTE_TAG: u32 = 10_001;
+
+/// The extensions that a request asks for.
+#[derive(Clone, Copy)]
+struct Extensions {
+    traffic: bool,
+    remote: bool,
+}
+
 /// The answer to a request.
 pub fn answer(admin: &Admin<'_>, request: &DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     if !admin.rights().may_cluster(Operation::Describe) {
         let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED.0;
         return DescribeLogDirsResponse { error_code, ..DescribeLogDirsResponse::default() };
     }
+    let has = |tag| request.unknown_tags.as_slice().iter().any(|one| one.tag == tag);
+    let extensions = Extensions { traffic: has(TRAFFIC_TAG), remote: has(REMOTE_TAG) };
     let topics = match &request.topics {
-        None => admin.metadata().topics().map(|topic| whole(admin, topic)).collect(),
+        None => admin.metadata().topics().map(|topic| whole(admin, topic, extensions)).collect(),
         Some(asked) => {
             let mut partitions: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
             for topic in asked {
                 partitions.entry(&topic.topic).or_default().extend(&topic.partitions);
             }
-            partitions.into_iter().filter_map(|(name, some)| part(admin, name, some)).collect()
+            let asked = partitions.into_iter();
+            asked.filter_map(|(name, some)| part(admin, name, some, extensions)).collect()
         }
     };
     let bytes = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
-    let result = DescribeLogDirsResult {
+    let mut result = DescribeLogDirsResult {
         log_dir: admin.config.log_dir.as_str().into(),
         topics,
         total_bytes: admin.config.disk_bytes.map_or(-1, bytes),
@@ -40,16 +61,28 @@ pub fn answer(admin: &Admin<'_>, request: &DescribeLogDirsRequest) -> DescribeLo
         usable_bytes: bytes(admin.now.disk_free),
         ..DescribeLogDirsResult::default()
     };
+    if extensions.traffic {
+        result.unknown_tags.insert(TRAFFIC_TAG, numbers(&[admin.now.mono.0 / 1_000_000]));
+    }
     DescribeLogDirsResponse { results: vec![result], ..DescribeLogDirsResponse::default() }
 }
 
-fn whole(admin: &Admin<'_>, topic: &Topic) -> DescribeLogDirsTopic {
-    shown(admin, topic, 0..topic.partitions.len() as i32)
+fn numbers(all: &[u64]) -> Bytes {
+    all.iter().flat_map(|number| number.to_be_bytes()).collect()
+}
+
+fn whole(admin: &Admin<'_>, topic: &Topic, extensions: Extensions) -> DescribeLogDirsTopic {
+    shown(admin, topic, 0..topic.partitions.len() as i32, extensions)
 }
 
 /// The partitions of a topic that are there; none if none is.
-fn part(admin: &Admin<'_>, name: &str, some: BTreeSet<i32>) -> Option<DescribeLogDirsTopic> {
-    let shown = shown(admin, admin.metadata().topic(name)?, some);
+fn part(
+    admin: &Admin<'_>,
+    name: &str,
+    some: BTreeSet<i32>,
+    extensions: Extensions,
+) -> Option<DescribeLogDirsTopic> {
+    let shown = shown(admin, admin.metadata().topic(name)?, some, extensions);
     (!shown.partitions.is_empty()).then_some(shown)
 }
 
@@ -57,14 +90,25 @@ fn shown(
     admin: &Admin<'_>,
     topic: &Topic,
     indexes: impl IntoIterator<Item = i32>,
+    extensions: Extensions,
 ) -> DescribeLogDirsTopic {
     let partition = |index: i32| {
         let log = topic.partition(index)?.log;
-        Some(DescribeLogDirsPartition {
+        let mut shown = DescribeLogDirsPartition {
             partition_index: index,
             partition_size: i64::try_from(admin.partitions.bytes(log)?).unwrap_or(i64::MAX),
             ..DescribeLogDirsPartition::default()
-        })
+        };
+        if extensions.traffic {
+            let traffic = admin.partitions.traffic(log);
+            let counts = numbers(&[traffic.bytes_in, traffic.records_in, traffic.bytes_out]);
+            shown.unknown_tags.insert(TRAFFIC_TAG, counts);
+        }
+        if extensions.remote {
+            let bytes = admin.metadata().manifest((topic.id, index)).map_or(0, Manifest::bytes);
+            shown.unknown_tags.insert(REMOTE_TAG, numbers(&[bytes]));
+        }
+        Some(shown)
     };
     DescribeLogDirsTopic {
         name: (&*topic.name).into(),

@@ -5,6 +5,7 @@ use crate::auth::confidence::Confidence;
 use crate::base::{Condition, ListenerId, Need};
 use crate::config::broker::BrokerConfig;
 use crate::context::{Local, TurnContext};
+use crate::counts::Traffic;
 use crate::metadata::draft::{Admin, Broker, Draft, Drafted, PartitionFacts};
 use crate::metadata::{Metadata, MetadataRecord};
 use crate::partition::replica::TICK_MS;
@@ -57,6 +58,10 @@ impl PartitionFacts for Facts<'_> {
     fn bytes(&self, log: LogId) -> Option<u64> {
         let storage = self.replicas.storage();
         storage.contains(log).then(|| storage.size(log))
+    }
+
+    fn traffic(&self, log: LogId) -> Traffic {
+        self.replicas.partitions.get(&log).map(|partition| partition.traffic).unwrap_or_default()
     }
 
     fn leader(&self, log: LogId) -> Option<(NodeId, Epoch)> {

@@ -12,6 +12,7 @@ use crate::acl::{Asker, Rights};
 use crate::auth::confidence::Confidence;
 use crate::base::{Condition, ListenerId};
 use crate::config::broker::{BrokerConfig, Endpoint};
+use crate::counts::Traffic;
 use crate::quota::Purse;
 use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
@@ -160,6 +161,10 @@ pub struct Broker {
 pub trait PartitionFacts {
     /// Bytes of a log's record batches, if this node has the log.
     fn bytes(&self, log: LogId) -> Option<u64>;
+    /// What this node's replica of a log has taken from producers and given to consumers.
+    fn traffic(&self, _log: LogId) -> Traffic {
+        Traffic::default()
+    }
     /// Who leads a log, and in which epoch.
     fn leader(&self, log: LogId) -> Option<(NodeId, Epoch)>;
     /// The epoch of the last leader that has reported, even if it has resigned.
