@@ -38,6 +38,7 @@ mod server;
 pub mod testing;
 mod warnings;
 
+pub use registry::converter::{Schema, SchemaConverter};
 pub use registry::worker::child::run_schema_worker;
 pub use server::{HttpConfig, HttpServer, Serving};
 pub use sordini_broker::process;

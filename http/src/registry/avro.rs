@@ -2,13 +2,16 @@
 
 mod check;
 mod data;
+mod logical;
 mod print;
+mod readable;
 #[cfg(test)]
 mod tests;
 
 use super::numbers::BigIntegers;
 use super::resolved::Referenced;
 use super::session::{CheckOptions, Detail};
+use logical::Logical;
 use print::{Form, print};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -26,7 +29,7 @@ pub struct Avro {
 
 #[derive(Clone, Debug, PartialEq)]
 enum Type {
-    Primitive(String),
+    Primitive(String, Option<Logical>),
     /// By its full name.
     Named(String),
     Array(Box<Type>),
@@ -38,7 +41,7 @@ impl Type {
     /// The name of the type as a union branch.
     fn branch(&self) -> &str {
         match self {
-            Type::Primitive(name) | Type::Named(name) => name,
+            Type::Primitive(name, _) | Type::Named(name) => name,
             Type::Array(_) => "array",
             Type::Map(_) => "map",
             Type::Union(_) => "union",
@@ -50,6 +53,8 @@ impl Type {
 struct Named {
     aliases: Vec<String>,
     kind: Kind,
+    /// Only of a fixed type.
+    logical: Option<Logical>,
 }
 
 #[derive(Clone, Debug)]
@@ -173,7 +178,7 @@ impl<'a> Names<'a> {
             self.learn(inner.ok_or_else(|| format!("{json} has no {name:?} attribute"))?, space)
         };
         Ok(match (json, json["type"].as_str()) {
-            (Value::String(name), _) if is_primitive(name) => Type::Primitive(name.clone()),
+            (Value::String(name), _) if is_primitive(name) => Type::Primitive(name.clone(), None),
             (Value::String(name), _) => {
                 let name = self.resolve(name, space);
                 if !self.defined.contains_key(&name) {
@@ -187,6 +192,9 @@ impl<'a> Names<'a> {
             (_, Some("array")) => Type::Array(inner("items")?.into()),
             (_, Some("map")) => Type::Map(inner("values")?.into()),
             (_, Some("record" | "error" | "enum" | "fixed")) => Type::Named(name_of(json, space)),
+            (_, Some(name)) if is_primitive(name) => {
+                Type::Primitive(name.to_owned(), Logical::of(json))
+            }
             _ => inner("type")?,
         })
     }
@@ -217,7 +225,7 @@ impl<'a> Names<'a> {
             }
         };
         let aliases = texts(&json["aliases"]).iter().map(|alias| full(alias, space)).collect();
-        Ok(Named { aliases, kind })
+        Ok(Named { aliases, kind, logical: Logical::of(json) })
     }
 }
 
@@ -290,7 +298,7 @@ fn short(name: &str) -> &str {
 
 fn shown(kind: &Type) -> &str {
     match kind {
-        Type::Primitive(name) | Type::Named(name) => name,
+        Type::Primitive(name, _) | Type::Named(name) => name,
         Type::Array(_) => "an array",
         Type::Map(_) => "a map",
         Type::Union(_) => "a union",

@@ -9,6 +9,8 @@
 //! | [`session`], [`cache`] | the schema work of one request, and cached results |
 //! | [`worker`] | the child processes that do that work |
 //! | [`avro`], [`json_schema`], [`protobuf`] | compatibility checks; run only in workers |
+//! | [`values`] | decimals, times and UUIDs as people write them |
+//! | [`converter`] | conversions of records for clients of any registry |
 //! | [`assumed`] | comparison of recursive types |
 //! | [`content`] | a schema as it was registered |
 //! | [`record`], [`state`] | the records of `_schemas`, and the state they produce |
@@ -21,6 +23,7 @@ mod audit;
 mod avro;
 mod cache;
 mod content;
+pub mod converter;
 mod early_floats;
 mod json_schema;
 mod numbers;
@@ -33,6 +36,7 @@ mod session;
 mod state;
 mod store;
 mod subject;
+pub mod values;
 pub mod worker;
 
 pub use api::{KIND, ROOTS, Registry, negotiate};

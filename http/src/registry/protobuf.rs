@@ -7,6 +7,7 @@ mod data;
 mod indexes;
 mod options;
 mod print;
+mod readable;
 mod repair;
 #[cfg(test)]
 mod tests;

@@ -15,8 +15,8 @@ use std::sync::Arc;
 /// The largest schema.
 const BYTES_MAX: usize = 1 << 20;
 /// The most direct and indirect references, and their total size.
-const REFERENCES_MAX: usize = 200;
-const REFERENCED_BYTES_MAX: usize = 8 << 20;
+pub const REFERENCES_MAX: usize = 200;
+pub const REFERENCED_BYTES_MAX: usize = 8 << 20;
 /// The deepest bracket nesting in one schema, and summed over its references.
 const DEPTH_MAX: usize = 100;
 const DEPTHS_MAX: usize = 1000;
@@ -44,8 +44,12 @@ pub struct Source {
 impl Source {
     /// Collects the references of a schema and checks the bounds.
     pub fn gather(state: &State, content: &Content) -> Result<Source, ApiError> {
+        Source::new(content, resolve(state, content)?)
+    }
+
+    /// Checks the bounds of a schema whose references are known.
+    pub fn new(content: &Content, references: Vec<Referenced>) -> Result<Source, ApiError> {
         let reject = |why: String| ApiError::new(INVALID_SCHEMA, format!("invalid schema: {why}"));
-        let references = resolve(state, content)?;
         let texts = references.iter().map(|one| &one.text).chain([&content.schema]);
         let depths: Vec<usize> = texts.map(|text| depth(text)).collect();
         if content.schema.len() > BYTES_MAX {

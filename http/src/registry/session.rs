@@ -4,6 +4,7 @@ use super::cache::Cache;
 use super::content::{Content, Format};
 use super::resolved::Source;
 use super::state::State;
+use super::values::Style;
 use super::worker::pool::{Lease, Pool, WAIT_MAX};
 use super::worker::protocol::{Digest, Direction, Job, OUTPUT_BYTES_MAX, Reply, frame};
 use super::worker::{Failure, JOB_TIME_MAX, MEMORY_BYTES_MAX, STACK_BYTES};
@@ -209,7 +210,21 @@ impl Session<'_> {
 
     /// Decodes a value to JSON text, which takes far less memory than a tree would.
     pub fn decode(&self, id: i32, data: &[u8]) -> Converted<String> {
-        let text = self.convert(id, Direction::Decode, data)?;
+        self.convert_to_text(id, Direction::Decode, data)
+    }
+
+    /// Like [`Session::decode`] for people: decimals and times are values.
+    pub fn show(&self, id: i32, data: &[u8], style: Style) -> Converted<String> {
+        self.convert_to_text(id, Direction::Show(style), data)
+    }
+
+    /// Like [`Session::encode`], for the text of [`Session::show`].
+    pub fn accept(&self, id: i32, json: &str) -> Converted<Vec<u8>> {
+        self.convert(id, Direction::Accept, json.as_bytes())
+    }
+
+    fn convert_to_text(&self, id: i32, direction: Direction, data: &[u8]) -> Converted<String> {
+        let text = self.convert(id, direction, data)?;
         Ok(text.and_then(|text| String::from_utf8(text).map_err(|error| error.to_string())))
     }
 
@@ -223,14 +238,7 @@ impl Session<'_> {
             (Reply::NotLoaded, _) => run(Some(Borrowed(source)))?,
             reply => reply,
         };
-        match reply {
-            (Reply::Done, output) => Ok(Ok(output)),
-            (Reply::Mismatch(why), _) => Ok(Err(why)),
-            (Reply::TooLarge, _) => {
-                Ok(Err(format!("the converted value exceeds {OUTPUT_BYTES_MAX} bytes")))
-            }
-            (other, _) => Err(to_api_error(&other)),
-        }
+        converted(reply)
     }
 
     fn source(&self, id: i32) -> Result<Arc<(Digest, Source)>, ApiError> {
@@ -301,6 +309,18 @@ impl Session<'_> {
 
     fn charge(&self, time: Duration) {
         self.time_left.set(self.time_left.get().saturating_sub(time));
+    }
+}
+
+/// Interprets the reply to a conversion.
+pub(super) fn converted(reply: (Reply, Vec<u8>)) -> Converted<Vec<u8>> {
+    match reply {
+        (Reply::Done, output) => Ok(Ok(output)),
+        (Reply::Mismatch(why), _) => Ok(Err(why)),
+        (Reply::TooLarge, _) => {
+            Ok(Err(format!("the converted value exceeds {OUTPUT_BYTES_MAX} bytes")))
+        }
+        (other, _) => Err(to_api_error(&other)),
     }
 }
 

@@ -52,7 +52,8 @@ impl<'a> Check<'a> {
             (Type::Map(reader), Type::Map(writer)) => {
                 self.reads(reader, writer, &format!("{at}/values"));
             }
-            (Type::Primitive(reader), Type::Primitive(writer)) if promotes(writer, reader) => {}
+            (Type::Primitive(reader, _), Type::Primitive(writer, _))
+                if promotes(writer, reader) => {}
             (Type::Named(reader), Type::Named(writer)) => {
                 if self.assumed.begin((reader, writer)) {
                     self.reads_named(reader, writer, at);

@@ -1,24 +1,37 @@
 //! Values of Avro as JSON and back, in the encoding of Avro's specification ("JSON Encoding").
+//! Given a [`Style`], decoding writes the [readable](super::readable) form instead.
 //!
 //! Lengths in a record are not trusted. Few bytes can stand for many values or long names, so
 //! decoding writes text directly and stops at the size limit.
 
-use super::{Avro, Kind, Type, shown};
+use super::logical::Logical;
+use super::readable::optional;
+use super::{Avro, Kind, Named, Type, shown};
+use crate::registry::values::{Style, to_hex};
 use crate::registry::worker::protocol::OUTPUT_BYTES_MAX;
 use serde::Serialize;
 use serde_json::Value;
 use std::str::FromStr;
 
 /// The deepest nesting of values. It is more than JSON can have when it is encoded.
-const DEPTH_MAX: u32 = 200;
+pub(super) const DEPTH_MAX: u32 = 200;
 
 /// What is wrong with a value.
-type Wrong = String;
+pub(super) type Wrong = String;
 
 impl Avro {
     /// Decodes a value to JSON text.
     pub fn decode(&self, bytes: &[u8]) -> Result<Vec<u8>, Wrong> {
-        let mut reader = Reader { bytes, json: Vec::new(), depth: 0, schema: self };
+        self.decode_as(bytes, None)
+    }
+
+    /// Decodes a value to JSON text for people.
+    pub fn show(&self, bytes: &[u8], style: Style) -> Result<Vec<u8>, Wrong> {
+        self.decode_as(bytes, Some(style))
+    }
+
+    fn decode_as(&self, bytes: &[u8], style: Option<Style>) -> Result<Vec<u8>, Wrong> {
+        let mut reader = Reader { bytes, json: Vec::new(), depth: 0, schema: self, style };
         reader.value(&self.root)?;
         match reader.bytes.len() {
             0 => Ok(reader.json),
@@ -34,10 +47,10 @@ impl Avro {
         Ok(bytes)
     }
 
-    fn write(&self, kind: &Type, value: &Value, out: &mut Vec<u8>) -> Result<(), Wrong> {
+    pub(super) fn write(&self, kind: &Type, value: &Value, out: &mut Vec<u8>) -> Result<(), Wrong> {
         let wrong = || format!("{value} does not match the type {}", shown(kind));
         match kind {
-            Type::Primitive(name) => match (name.as_str(), value) {
+            Type::Primitive(name, _) => match (name.as_str(), value) {
                 ("null", Value::Null) => {}
                 ("boolean", Value::Bool(value)) => out.push(u8::from(*value)),
                 ("int", _) => {
@@ -88,7 +101,7 @@ impl Avro {
                 long(found as i64, out);
                 self.write(&all[found], value, out)?;
             }
-            Type::Named(name) => match self.kind(name)? {
+            Type::Named(name) => match &self.definition(name)?.kind {
                 Kind::Record(fields) => {
                     let all = value.as_object().ok_or_else(wrong)?;
                     for field in fields {
@@ -121,9 +134,8 @@ impl Avro {
         Ok(())
     }
 
-    fn kind(&self, name: &str) -> Result<&Kind, Wrong> {
-        let known = self.named.get(name).ok_or_else(|| format!("the type {name} is undefined"))?;
-        Ok(&known.kind)
+    pub(super) fn definition(&self, name: &str) -> Result<&Named, Wrong> {
+        self.named.get(name).ok_or_else(|| format!("the type {name} is undefined"))
     }
 }
 
@@ -142,11 +154,11 @@ fn float<T: FromStr + Into<f64> + Copy>(value: &Value) -> Option<T> {
 }
 
 /// Bytes from their JSON encoding, one character per byte.
-fn raw(text: &str) -> Option<Vec<u8>> {
+pub(super) fn raw(text: &str) -> Option<Vec<u8>> {
     text.chars().map(|c| u8::try_from(u32::from(c)).ok()).collect()
 }
 
-fn long(value: i64, out: &mut Vec<u8>) {
+pub(super) fn long(value: i64, out: &mut Vec<u8>) {
     let mut rest = ((value << 1) ^ (value >> 63)) as u64;
     while rest >= 0x80 {
         out.push(rest as u8 | 0x80);
@@ -155,9 +167,22 @@ fn long(value: i64, out: &mut Vec<u8>) {
     out.push(rest as u8);
 }
 
-fn sized(bytes: &[u8], out: &mut Vec<u8>) {
+pub(super) fn sized(bytes: &[u8], out: &mut Vec<u8>) {
     long(bytes.len() as i64, out);
     out.extend(bytes);
+}
+
+/// Takes a variable-length number from the front of `bytes`.
+pub(super) fn take_long(bytes: &mut &[u8]) -> Result<i64, Wrong> {
+    let mut value = 0_u64;
+    for shift in (0..64).step_by(7) {
+        let byte = *bytes.split_off_first().ok_or("the data is truncated")?;
+        value |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Ok((value >> 1) as i64 ^ -((value & 1) as i64));
+        }
+    }
+    Err("a varint is too long".to_owned())
 }
 
 struct Reader<'a> {
@@ -165,6 +190,7 @@ struct Reader<'a> {
     json: Vec<u8>,
     depth: u32,
     schema: &'a Avro,
+    style: Option<Style>,
 }
 
 impl<'a> Reader<'a> {
@@ -179,15 +205,7 @@ impl<'a> Reader<'a> {
     }
 
     fn long(&mut self) -> Result<i64, Wrong> {
-        let mut value = 0_u64;
-        for shift in (0..64).step_by(7) {
-            let [byte] = self.array()?;
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok((value >> 1) as i64 ^ -((value & 1) as i64));
-            }
-        }
-        Err("a varint is too long".to_owned())
+        take_long(&mut self.bytes)
     }
 
     fn sized(&mut self) -> Result<&'a [u8], Wrong> {
@@ -212,8 +230,21 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn print_bytes(&mut self, bytes: &[u8]) {
-        self.print(bytes.iter().copied().map(char::from).collect::<String>());
+    fn print_long(&mut self, value: i64, logical: Option<Logical>) {
+        let logical = logical.filter(|_| self.style == Some(Style::Readable));
+        match logical.and_then(|logical| logical.show_long(value)) {
+            Some(text) => self.print(text),
+            None => self.print(value),
+        }
+    }
+
+    fn print_bytes(&mut self, bytes: &[u8], logical: Option<Logical>) {
+        if self.style.is_none() {
+            return self.print(bytes.iter().copied().map(char::from).collect::<String>());
+        }
+        let json = logical.and_then(|logical| logical.show_bytes(bytes));
+        let json = json.unwrap_or_else(|| format!(r#"{{"hex":"{}"}}"#, to_hex(bytes, "")));
+        self.json.extend(json.into_bytes());
     }
 
     /// Reads a value and prints it as the member of an object.
@@ -266,7 +297,7 @@ impl<'a> Reader<'a> {
         }
         self.depth += 1;
         match kind {
-            Type::Primitive(name) => self.primitive(name)?,
+            Type::Primitive(name, logical) => self.primitive(name, *logical)?,
             Type::Array(of) => self.blocks(*b"[]", |reader| reader.value(of))?,
             Type::Map(of) => self.blocks(*b"{}", |reader| {
                 let name = reader.text()?;
@@ -275,7 +306,10 @@ impl<'a> Reader<'a> {
             Type::Union(all) => {
                 let branch = usize::try_from(self.long()?).ok().and_then(|n| all.get(n));
                 match branch.ok_or("a union index is out of range")? {
-                    Type::Primitive(name) if name == "null" => self.print(()),
+                    Type::Primitive(name, _) if name == "null" => self.print(()),
+                    branch if self.style == Some(Style::Readable) && optional(all).is_some() => {
+                        self.value(branch)?;
+                    }
                     branch => {
                         self.json.push(b'{');
                         self.member(branch.branch(), branch)?;
@@ -283,29 +317,29 @@ impl<'a> Reader<'a> {
                     }
                 }
             }
-            Type::Named(name) => self.named(self.schema.kind(name)?)?,
+            Type::Named(name) => self.named(self.schema.definition(name)?)?,
         }
         self.depth -= 1;
         Ok(())
     }
 
-    fn primitive(&mut self, name: &str) -> Result<(), Wrong> {
+    fn primitive(&mut self, name: &str, logical: Option<Logical>) -> Result<(), Wrong> {
         match name {
             "null" => {
                 self.print(());
                 Ok(())
             }
             "boolean" => self.array().map(|[byte]| self.print(byte != 0)),
-            "int" | "long" => self.long().map(|value| self.print(value)),
+            "int" | "long" => self.long().map(|value| self.print_long(value, logical)),
             "float" => self.array().map(|bytes| self.print_float(f32::from_le_bytes(bytes))),
             "double" => self.array().map(|bytes| self.print_float(f64::from_le_bytes(bytes))),
-            "bytes" => self.sized().map(|bytes| self.print_bytes(bytes)),
+            "bytes" => self.sized().map(|bytes| self.print_bytes(bytes, logical)),
             _ => self.text().map(|text| self.print(text)),
         }
     }
 
-    fn named(&mut self, kind: &Kind) -> Result<(), Wrong> {
-        match kind {
+    fn named(&mut self, named: &Named) -> Result<(), Wrong> {
+        match &named.kind {
             Kind::Record(fields) => {
                 self.json.push(b'{');
                 for field in fields {
@@ -320,7 +354,7 @@ impl<'a> Reader<'a> {
             }
             Kind::Fixed(size) => {
                 let bytes = self.take(usize::try_from(*size).unwrap_or(usize::MAX))?;
-                self.print_bytes(bytes);
+                self.print_bytes(bytes, named.logical);
             }
         }
         Ok(())

@@ -42,7 +42,7 @@ impl Protobuf {
         import.unwrap_or_else(|| self.file.clone())
     }
 
-    fn read_indexes(&self, bytes: &mut &[u8]) -> Result<MessageDescriptor, String> {
+    pub(super) fn read_indexes(&self, bytes: &mut &[u8]) -> Result<MessageDescriptor, String> {
         let mut next = || match decode_varint(bytes) {
             Ok(zigzag) if zigzag % 2 == 0 => Ok(usize::try_from(zigzag / 2).unwrap_or(usize::MAX)),
             _ => Err("the record does not begin with message indexes".to_owned()),

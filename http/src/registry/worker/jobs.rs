@@ -18,6 +18,7 @@ use crate::registry::protobuf::Protobuf;
 use crate::registry::record_name::record_name;
 use crate::registry::resolved::Source;
 use crate::registry::session::{CheckOptions, Detail};
+use crate::registry::values::Style;
 use sha2::{Digest as _, Sha256};
 use std::collections::VecDeque;
 
@@ -144,10 +145,16 @@ impl Parsed {
         match (self, direction) {
             (Parsed::Avro(schema), Direction::Encode) => schema.encode(input),
             (Parsed::Avro(schema), Direction::Decode) => schema.decode(input),
-            (Parsed::Json(schema), Direction::Encode) => schema.encode(input),
-            (Parsed::Json(_), Direction::Decode) => JsonSchema::decode(input),
+            (Parsed::Avro(schema), Direction::Show(style)) => schema.show(input, style),
+            (Parsed::Avro(schema), Direction::Accept) => schema.accept(input),
+            (Parsed::Json(schema), Direction::Encode | Direction::Accept) => schema.encode(input),
+            (Parsed::Json(_), Direction::Decode | Direction::Show(_)) => JsonSchema::decode(input),
             (Parsed::Protobuf(schema), Direction::Encode) => schema.encode(input),
-            (Parsed::Protobuf(schema), Direction::Decode) => schema.decode(input),
+            (Parsed::Protobuf(schema), Direction::Decode | Direction::Show(Style::Explicit)) => {
+                schema.decode(input)
+            }
+            (Parsed::Protobuf(schema), Direction::Show(Style::Readable)) => schema.show(input),
+            (Parsed::Protobuf(schema), Direction::Accept) => schema.accept(input),
         }
     }
 

@@ -4,6 +4,7 @@
 
 use crate::registry::resolved::Source;
 use crate::registry::session::CheckOptions;
+use crate::registry::values::Style;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::io::{self, Read};
@@ -43,6 +44,10 @@ pub enum Direction {
     Encode,
     /// From the bytes of a record to JSON.
     Decode,
+    /// From the bytes of a record to JSON for people, which has decimals and times as values.
+    Show(Style),
+    /// From such JSON to the bytes of a record.
+    Accept,
 }
 
 /// The header of a worker's reply.
