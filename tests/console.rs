@@ -2,8 +2,10 @@
 
 mod admin;
 mod groups;
+mod load;
 mod nodes;
 mod records;
+mod values;
 
 use crate::broker::Broker;
 use crate::http;
@@ -53,7 +55,7 @@ fn every_node_shows_the_whole_cluster_and_says_what_is_missing() {
     let single = visitors[0].when("topic?name=single", |body| body["records"] == partial("20"));
     assert_ne!(single["missing"], json!([]));
     let health = json!({
-        "partitions": 12, "offline": 1, "under_min_isr": 3, "under_replicated": 9, "reassigning": 0,
+        "partitions": 12, "offline": 1, "under_min_isr": 3, "under_replicated": 10, "reassigning": 0,
     });
     for admin in &visitors {
         let cluster = admin.when("cluster", |body| {
@@ -61,12 +63,21 @@ fn every_node_shows_the_whole_cluster_and_says_what_is_missing() {
                 && column(&body["brokers"], "state") == json!(["up", "up", "down"])
                 && [json!(1), json!(2)].contains(&body["controller"])
         });
-        assert_eq!(cluster["problems"][0]["topic"], "single");
+        let problems = column(&cluster["problems"], "topic");
+        assert_eq!(problems, json!(["single", "strict", "orders", "__consumer_offsets"]));
+        assert_eq!(column(&cluster["problems"], "affected"), json!([1, 3, 3, 3]));
+        let counts = ["topics", "internal_topics", "single_replica_topics"].map(|it| &cluster[it]);
+        assert_eq!(counts, [4, 1, 1]);
         let groups = admin.when("groups", |body| body["groups"][0]["lag"] == partial("30"));
         assert!(groups["missing"].to_string().contains("partition single-"), "{groups}");
         let page = admin.when("records?topic=single", |body| body["scanned"] == "20");
         assert!(page["missing"].to_string().contains("there is no leader"), "{page}");
         assert_eq!(admin.status("reset-preview?group=billing&to=end"), 503);
+    }
+    for (factor, is_warned) in [(1, true), (2, false)] {
+        let topic = json!({ "name": "new", "replication_factor": factor, "validate_only": true });
+        let (status, checked) = visitors[0].post("topics", &topic);
+        assert!(status == 200 && checked["warning"].is_string() == is_warned, "{checked}");
     }
     assert_eq!(visitors[1].post("records", &record("single")).0, 200, "two partitions are online");
 
@@ -100,6 +111,7 @@ fn users_and_guests_see_and_do_only_what_they_may() {
     let topics = alice.when("topics?internal=true", |body| body["paging"]["total"] == 1);
     assert_eq!(column(&topics["topics"], "name"), json!(["orders"]));
     assert_eq!(topics["topics"][0]["bytes"]["value"], Value::Null);
+    assert_eq!((&topics["topics"][0]["rates"], &topics["hidden"]), (&Value::Null, &json!(0)));
     assert!(topics["missing"].to_string().contains("Describe ACL on the cluster"), "{topics}");
     let groups = alice.when("groups", |body| body["groups"][0]["lag"]["value"] == "18");
     assert_eq!(column(&groups["groups"], "name"), json!(["billing"]));
@@ -125,6 +137,14 @@ fn users_and_guests_see_and_do_only_what_they_may() {
         ("group?name=payroll", [200, 403, 403, 200]),
         ("group-history?name=payroll", [200, 403, 403, 200]),
         ("reassignments", [200, 403, 403, 200]),
+        ("rates", [200, 403, 403, 200]),
+        ("rates?topic=orders", [200, 403, 403, 200]),
+        ("broker?node=1", [200, 403, 403, 200]),
+        ("broker?node=9", [404, 403, 403, 404]),
+        ("broker-configs?node=1", [200, 403, 403, 403]),
+        ("group-configs?name=billing", [200, 403, 403, 403]),
+        ("topic-transactions?name=orders", [200, 200, 403, 403]),
+        ("download?topic=orders&records=0:1", [200, 200, 403, 403]),
         ("acls", [200, 403, 403, 403]),
         ("reset-preview?group=billing&to=end", [200, 200, 403, 403]),
         ("reset-preview?group=billing&to=end&topic=salaries", [200, 403, 403, 403]),
@@ -182,7 +202,8 @@ fn records_and_changes_need_their_options() {
         let (status, error) = visitor.post(route, &body);
         assert!(status == 403 && error.to_string().contains("--http-writes"), "{error}");
     }
-    for route in ["records?topic=orders", "reset-preview?group=g&to=end"] {
+    let download = "download?topic=orders&records=0:0";
+    for route in ["records?topic=orders", download, "reset-preview?group=g&to=end"] {
         assert_eq!(visitor.status(route), 403, "{route}");
     }
     assert_eq!(visitor.get("topic-rights?name=orders")["produce"], false);

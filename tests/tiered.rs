@@ -110,6 +110,7 @@ fn a_single_node_has_a_default_store_shows_its_tiers_and_replays() {
     let (_, topic) = http::ask(shown(&shell.broker), "GET /console/topic?name=history", "", "");
     let row = partition(&topic);
     assert_eq!([&row["start"], &row["last_tiered"], &row["local_start"]], ["0", "249", "250"]);
+    assert_eq!(row["remote_bytes"], metric(&shell, &format!("{KAFKA}logsizebytes")).to_string());
     shell.broker.stop();
     recordings::replays(recording.as_ref());
 

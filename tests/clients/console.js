@@ -5,12 +5,14 @@
 "use strict";
 
 const assert = require("node:assert/strict");
+const { readFileSync } = require("node:fs");
 const path = require("node:path");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { EXACT, HOSTILE, LOGIN, SHOWN, SHOWN_SUBJECT, prepare } = require("./console_data.js");
 const { DEADLINE_MS, launch, open } = require("./page.js");
 
 const setup = JSON.parse(process.argv[2]);
+const SUBJECTS = [[SHOWN_SUBJECT], ["payments-value"], ["prices-value"], ["wide-value"]];
 const WIDE = { width: 1280, height: 800 };
 const NARROW = { width: 390, height: 844 };
 let page;
@@ -42,6 +44,20 @@ function cells(name, ...columns) {
   return () => page.locator(`table[aria-label="${name}"] tbody tr`).evaluateAll(read, columns);
 }
 
+/** The name, the value and the source of each config. */
+function configs() {
+  const read = (rows) =>
+    rows.map((row) => [row.querySelector(".name"), row.cells[1], row.cells[2]])
+      .map((parts) => parts.map((part) => part.textContent));
+  return page.locator('table[aria-label="Configs"] tbody tr').evaluateAll(read);
+}
+
+/** The bytes of the file that a button saves. */
+async function download(name) {
+  const [file] = await Promise.all([page.waitForEvent("download"), click(name)]);
+  return readFileSync(await file.path());
+}
+
 /** Runs in the browser: what is wrong with the page as it is shown. */
 function faults() {
   const { document } = globalThis;
@@ -71,19 +87,28 @@ async function inspect(name) {
     for (const target of [file, isInManual && path.join(setup.manual, `page-${look}.png`)]) {
       if (target) {
         await page.emulateMedia({ colorScheme });
-        await page.screenshot({ path: target });
+        await page.screenshot({ path: target, fullPage: target === file && name === "cluster" });
       }
     }
   }
 }
 
-async function cluster() {
+async function cluster({ producer }) {
   for (const url of [setup.plain, setup.console]) {
     await visit("", url);
     await until(() => texts(".facts dd").then((all) => [all[0], all[4]]), ["2 of 3", "1"]);
     assert.deepEqual((await cells("Brokers", 0, 1)())[2], ["Node 3", "down"]);
-    assert.deepEqual((await cells("Partitions with problems", 0, 5)())[0], ["clicks", "offline"]);
+    const problems = await cells("Topics with problems", 0, 1, 2)();
+    assert.deepEqual(problems[0], ["clicks", "1 of 3", "Node 3"]);
+    assert.match(problems.at(-1)[0], / internal$/);
   }
+  await sees("and 3 internal");
+  await sees("2 topics have a single replica");
+  await until(async () => {
+    await producer.send({ topic: "wide", messages: [{ partition: 7, value: "x".repeat(500) }] });
+    return (await cells("Busiest topics", 0)()).flat().includes("wide");
+  }, true);
+  await page.getByRole("img", { name: /^Produced ≥/ }).waitFor();
   await inspect("cluster");
   await link("Reassignments").click();
   await until(cells("Reassignments", 0, 2, 3), [["moving", "1", "2"], ["moving", "1", "1, 3"]]);
@@ -93,6 +118,35 @@ async function cluster() {
   await inspect("reassignments");
 }
 
+async function brokers() {
+  await link("Cluster").click();
+  await link("Sort by Broker").click();
+  await page.locator("th[aria-sort=ascending]").waitFor();
+  await link("Sort by Broker").click();
+  await until(cells("Brokers", 0), [["Node 3"], ["Node 2"], ["Node 1"]]);
+  await link("Node 1").click();
+  await page.getByRole("img", { name: /^Records produced/ }).waitFor();
+  await inspect("broker");
+  await link("Disk").click();
+  await until(async () => (await cells("Replicas", 0, 1)())[0], ["moving", "2"]);
+  await inspect("broker-disk");
+  await page.getByLabel("Each partition").check();
+  await until(async () => (await cells("Replicas", 0, 2)())[0], ["moving", "leader"]);
+  await visit("brokers/2/configs?filter=listener.name");
+  await sees("hidden");
+  await inspect("broker-configs");
+  await visit("brokers/3/disk");
+  await sees("Sizes from node 3 are missing");
+  await inspect("broker-down");
+
+  await link("Transactions").click();
+  await until(cells("Transactions", 0, 1, 3), [[SHOWN, "Ongoing", "15\u00a0min"]]);
+  await inspect("transactions");
+  await link("wide").click();
+  await until(cells("Transactions", 0, 1, 4), [["50", SHOWN, "1"]]);
+  await inspect("topic-transactions");
+}
+
 async function topics() {
   await link("Topics").click();
   await until(async () => (await cells("Topics", 0, 3)()).slice(0, 2), [
@@ -100,7 +154,10 @@ async function topics() {
     ["events", "120"],
   ]);
   await sees("there is no leader");
+  await sees("Not shown: 3 internal topics");
   await inspect("topics");
+  await link("Sort by Size").click();
+  await until(async () => (await cells("Topics", 0)())[0], ["moving"]);
   await field("Name").fill("ORD");
   await page.keyboard.press("Enter");
   await until(cells("Topics", 0), [["orders"]]);
@@ -112,17 +169,19 @@ async function topics() {
   await page.goBack();
   await until(cells("Topics", 0), [["orders"]]);
 
-  await field("Name").focus();
-  for (const key of ["Tab", "Tab", "Tab", "Enter"]) {
+  await link("Sort by Fetched").focus();
+  for (const key of ["Tab", "Enter"]) {
     await page.keyboard.press(key);
   }
   await until(cells("Partitions", 0, 2), [["0", "10"], ["1", "10"], ["2", "10"]]);
   assert.deepEqual(await texts(":focus"), ["orders"]);
   await inspect("topic");
   await link("Configs").click();
-  const first = async () => (await cells("Configs", 0, 1, 2)())[0];
-  await until(first, ["retention.ms", "86400000", "topic"]);
+  await until(async () => (await configs())[0], ["retention.ms", "1\u00a0d 86400000", "topic"]);
   await inspect("configs");
+  await field("Name, value or description").fill("TOMBSTONE");
+  await page.keyboard.press("Enter");
+  await until(async () => (await configs()).map(([name]) => name), ["delete.retention.ms"]);
   await visit("topics/wide");
   await link("Next").click();
   await until(cells("Partitions", 0), [["50"]]);
@@ -202,9 +261,31 @@ async function records({ producer, schema, start }) {
   await until(cells("Subjects", 0, 1), [[SHOWN_SUBJECT, "1"]]);
 }
 
+async function decoding() {
+  const invoice = (total) => `{"total":${total},"at":"1970-01-01T00:00:01.000Z"}`;
+  await visit("topics/wide/records?partitions=0");
+  await until(values, [invoice("19.99"), invoice("146.41")]);
+  await field("Keys as").selectOption("int64");
+  await field("Filter").fill("value.total < 100");
+  await click("Show");
+  await until(async () => (await texts(".record pre")).slice(0, 2), ["4294967327", invoice(19.99)]);
+  await inspect("decimal");
+  assert.deepEqual(JSON.parse(await download("Download")).headers[0], ["source", "web"]);
+  const { key, value } = JSON.parse(await download("Download as shown"));
+  assert.deepEqual([key, value.total], ["4294967327", 19.99]);
+  await link("Partition 0, offset 1").click();
+  await until(async () => (await texts(".whole pre"))[0], "4294967327");
+  assert.equal((await download("Download value")).subarray(5).toString("hex"), "0407cfd00f");
+  await page.goBack();
+  await field("Filter").fill("value.at > 100");
+  await click("Show");
+  await sees("The filter cannot decide on 2 records");
+  await inspect("incomparable");
+}
+
 async function groups() {
   await visit("topics/orders/groups");
-  await until(cells("Groups", 0, 2, 3), [[SHOWN, "1", "0"], ["billing", "0", "18"]]);
+  await until(cells("Groups", 0, 2, 3), [[SHOWN, "1", "≥\u00a00"], ["billing", "0", "18"]]);
   await page.locator("header").getByRole("link", { name: "Groups" }).click();
   await page.getByRole("heading", { name: "Groups" }).waitFor();
   await link(SHOWN).waitFor();
@@ -212,6 +293,7 @@ async function groups() {
   await link(SHOWN).click();
   await until(cells("Members", 0, 3), [[SHOWN, "3"]]);
   assert.deepEqual((await cells("Partitions", 2, 5)())[0], [EXACT, SHOWN]);
+  await sees("leaves out 2 partitions without a committed offset, where up to 20 records");
   await inspect("member");
   await click("Reset offsets");
   await field("New position").fill("beginning");
@@ -233,18 +315,24 @@ async function groups() {
   await sees("Committed 2 offsets");
   await click("Close");
   await until(cells("Partitions", 2), [["9"], ["9"], ["4"]]);
+  await link("Configs").click();
+  await sees("share.auto.offset.reset");
 }
 
 async function schemasAndAcls() {
   await link("Schemas").click();
-  await until(cells("Subjects", 0), [[SHOWN_SUBJECT], ["payments-value"], ["prices-value"]]);
+  await until(cells("Subjects", 0), SUBJECTS);
   await inspect("schemas");
   await link("payments-value").click();
   await sees('"name": "note"');
   await sees("BACKWARD");
+  assert.ok((await texts(".diff ins")).some((line) => line.includes('"name": "note"')));
+  assert.deepEqual(await texts(".diff del"), []);
   await inspect("schema");
   await link("Version 1").click();
   await until(async () => (await texts("pre")).map((text) => text.includes("note")), [false]);
+  await visit("schemas/payments-value/1?compare=2");
+  await until(async () => [(await texts(".diff del")).length, await texts(".diff ins")], [5, []]);
   await link(SHOWN_SUBJECT).click();
   await sees("Referenced by");
   await inspect("referenced");
@@ -265,6 +353,13 @@ async function writes({ schema }) {
   await sees("INVALID_TOPIC");
   await name.fill("refunds");
   await field("Partitions").fill("2");
+  await field("Replication factor").fill("1");
+  await field("Configs").fill("segment.ms=3600");
+  await click("Review");
+  await sees("The topic has one replica, although the cluster has 3 nodes");
+  await sees("3.6\u00a0s");
+  await inspect("one-replica");
+  await click("Back");
   await field("Replication factor").fill("2");
   await field("Configs").fill("cleanup.policy=compact");
   await inspect("create");
@@ -309,14 +404,19 @@ async function administerTopics() {
   await dialog("retention.ms").fill(HOSTILE);
   await click("Review");
   await sees("INVALID_CONFIG");
-  await dialog("retention.ms").fill("3600000");
+  await dialog("retention.ms").fill("3600");
+  await inspect("edit-config");
+  await click("Review");
+  await page.locator("dialog .summary").getByText("3.6\u00a0s").waitFor();
+  await click("Back");
+  await dialog("retention.ms").fill("1.5h");
   await click("Review");
   await sees("will be deleted");
   await inspect("config");
   await confirm("Change config", "Changed retention.ms");
   const isOwn = ([, , source]) => source === "topic";
-  const retention = async () => (await cells("Configs", 0, 1, 2)()).filter(isOwn);
-  await until(retention, [["retention.ms", "3600000", "topic"]]);
+  const retention = async () => (await configs()).filter(isOwn);
+  await until(retention, [["retention.ms", "1\u00a0h 30\u00a0min 5400000", "topic"]]);
   await field("Edit retention.ms").click();
   await dialog("Source").selectOption("default");
   await click("Review");
@@ -436,7 +536,7 @@ async function administerSchemas() {
   }
   await click("Delete subject");
   await confirm("Delete subject", "Deleted the subject");
-  await until(cells("Subjects", 0), [[SHOWN_SUBJECT], ["payments-value"], ["prices-value"]]);
+  await until(cells("Subjects", 0), SUBJECTS);
 
   // The new version starts from the text and the references of the one that is shown.
   await link("payments-value").click();
@@ -485,7 +585,7 @@ async function guest() {
   await link("orders").click();
   await link("Records").click();
   await sees("30 records, no more");
-  assert.deepEqual(await texts("button:visible"), ["Show"]);
+  assert.deepEqual(await texts("button:visible"), ["Show", "Download", "Download as shown"]);
 }
 
 async function main() {
@@ -493,7 +593,8 @@ async function main() {
   const extraHTTPHeaders = { Authorization: `Basic ${btoa(Object.values(LOGIN).join(":"))}` };
   try {
     page = await open(browser, trouble, { extraHTTPHeaders });
-    for (const step of [cluster, topics, records, groups, schemasAndAcls, writes]) {
+    const steps = [cluster, brokers, topics, records, decoding, groups, schemasAndAcls, writes];
+    for (const step of steps) {
       await step(data);
     }
     await visit("groups/billing");

@@ -62,6 +62,33 @@ async function addRecords(producer, schema) {
   return start;
 }
 
+/** Two amounts with Long keys, of which the first is the larger and is stored as "91". */
+async function addInvoices(url, producer) {
+  const total = { type: "bytes", logicalType: "decimal", precision: 10, scale: 2 };
+  const at = { type: "long", logicalType: "timestamp-millis" };
+  const fields = [{ name: "total", type: total }, { name: "at", type: at }];
+  const id = await register(url, "wide-value", { type: "record", name: "Invoice", fields });
+  const messages = ["3931", "07cf"].map((cents, n) => ({
+    partition: 0,
+    key: Buffer.from(`00000001000000${n}f`, "hex"),
+    value: Buffer.from(`${id.toString(16).padStart(10, "0")}04${cents}d00f`, "hex"),
+    headers: { source: "web", trace: "4bf92f35" },
+  }));
+  await producer.send({ topic: "wide", messages });
+}
+
+/** It stays open. */
+async function addTransaction(kafka) {
+  const producer = kafka.producer({
+    transactionalId: HOSTILE,
+    transactionTimeout: 900_000,
+    createPartitioner: kafkajs.Partitioners.DefaultPartitioner,
+  });
+  await producer.connect();
+  const transaction = await producer.transaction();
+  await transaction.send({ topic: "wide", messages: [{ partition: 50, value: "open" }] });
+}
+
 /** One is throttled to take many minutes, and one waits for node 3. */
 async function addReassignments(admin, producer) {
   const replicaAssignment = [0, 1].map((partition) => ({ partition, replicas: [1] }));
@@ -77,7 +104,7 @@ async function addReassignments(admin, producer) {
   await admin.alterPartitionReassignments({ topics: [{ topic: "moving", partitionAssignment }] });
 }
 
-/** Adds schemas, records, an ACL, a group with a member, and reassignments. */
+/** Adds schemas, records, a transaction, an ACL, a group with a member, and reassignments. */
 async function prepare({ broker, console: url }) {
   const kafka = new kafkajs.Kafka({
     brokers: [broker],
@@ -90,6 +117,8 @@ async function prepare({ broker, console: url }) {
   await Promise.all([admin, consumer, producer].map((client) => client.connect()));
   const schema = await addSchemas(url);
   const start = await addRecords(producer, schema);
+  await addInvoices(url, producer);
+  await addTransaction(kafka);
   await consumer.subscribe({ topic: "orders" });
   await consumer.run({ autoCommit: false, eachMessage: async () => {} });
   // A fetch from beyond the end would make it reset the offset.

@@ -65,7 +65,7 @@ fn acls_decide_each_change_while_a_node_is_down() {
     let guest = Visitor::of(&nodes.brokers[1]);
     admin.when("cluster", |body| {
         let count = |name: &str| body["health"][name].as_i64().unwrap_or_default();
-        count("offline") == 1 && count("under_replicated") == count("partitions") - 3
+        count("offline") == 1 && count("under_replicated") == count("partitions") - 2
     });
     let id = admin.get("topic?name=orders")["id"].clone();
 

@@ -11,7 +11,7 @@ use sordini_client::producer::Transaction;
 use sordini_client::{Cluster, Codec, Producer, ProducerConfig, Record};
 use std::path::Path;
 
-fn start(data: &Path, partitions: i32) -> (Shell, Visitor, Cluster) {
+pub fn start(data: &Path, partitions: i32) -> (Shell, Visitor, Cluster) {
     let shell = Shell { broker: Broker::start(data, &[&HTTP[..], &EVERYTHING].concat()) };
     shell.ok(&format!("topic create t --partitions {partitions} --config retention.ms=-1"));
     let address = shell.broker.addr.to_string().parse().expect("an address");
@@ -21,7 +21,7 @@ fn start(data: &Path, partitions: i32) -> (Shell, Visitor, Cluster) {
 }
 
 /// The records of all pages.
-fn all(visitor: &Visitor, query: &str) -> Value {
+pub fn all(visitor: &Visitor, query: &str) -> Value {
     let (mut records, mut cursor) = (Vec::new(), String::new());
     loop {
         let page = visitor.get(&format!("records?topic=t&{query}&cursor={cursor}"));
@@ -34,7 +34,7 @@ fn all(visitor: &Visitor, query: &str) -> Value {
     }
 }
 
-fn texts(records: &Value) -> Value {
+pub fn texts(records: &Value) -> Value {
     column(&column(records, "value"), "text")
 }
 
@@ -95,6 +95,13 @@ fn records_of_aborted_and_open_transactions_are_not_shown() {
         }
     }
     visitor.when("records?topic=t", |page| page["unstable"] == "2");
+    let open = &visitor.get("transactions")["transactions"];
+    assert_eq!([column(open, "id"), column(open, "topics")], [json!(["x"]), json!([["t"]])]);
+    let open = &visitor.get("topic-transactions?name=t")["transactions"];
+    assert_eq!([column(open, "id"), column(open, "held_back")], [json!(["x"]), json!(["2"])]);
+    let lines = &visitor.get("download?topic=t&records=0:0,0:7,0:304,0:999")["lines"];
+    let exist = lines.as_object().expect("lines").values().map(Value::is_string);
+    assert_eq!(Vec::from_iter(exist), [true, false, false, false], "{lines}");
     assert_eq!(texts(&all(&visitor, "order=oldest&limit=1")), json!(["plain", "committed"]));
     assert_eq!(texts(&all(&visitor, "order=newest")), json!(["committed", "plain"]));
     assert_eq!(texts(&all(&visitor, "order=oldest&from=100")), json!(["committed"]));

@@ -25,7 +25,7 @@ fn each_view_and_action_works_and_text_of_users_stays_text() {
     nodes.brokers.pop();
     admin.when("cluster", |body| {
         let count = |name: &str| body["health"][name].as_i64().unwrap_or_default();
-        count("offline") == 1 && count("under_replicated") == count("partitions") - 3
+        count("offline") == 1 && count("under_replicated") == count("partitions") - 2
     });
     admin.get("group?name=billing");
 

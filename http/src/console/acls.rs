@@ -1,12 +1,14 @@
 //! The cluster's ACLs.
 
-use super::listing::ListQuery;
+use super::listing::SortedQuery;
 use super::survey::{Survey, refusal};
 use crate::caller::{CLUSTER, Kind, Operation};
 use crate::error::ApiError;
 use serde_json::{Value, json};
 use sordini_client::{ErrorCode, check_code};
-use sordini_wire::message::describe_acls::DescribeAclsRequest;
+use sordini_wire::message::describe_acls::{
+    AclDescription, DescribeAclsRequest, DescribeAclsResource,
+};
 
 /// Kafka's numbers for a filter that matches everything, a prefixed pattern and a permission.
 const ANY: i8 = 1;
@@ -14,7 +16,8 @@ const PREFIXED: i8 = 4;
 const ALLOW: i8 = 3;
 
 /// A page of the ACLs whose principal or resource passes the filter.
-pub fn list(survey: &Survey, query: &ListQuery) -> Result<Value, ApiError> {
+pub fn list(survey: &Survey, sorted: &SortedQuery) -> Result<Value, ApiError> {
+    let query = sorted.list();
     survey.caller.require_login("list ACLs")?;
     let request = DescribeAclsRequest {
         resource_type_filter: ANY,
@@ -37,8 +40,7 @@ pub fn list(survey: &Survey, query: &ListQuery) -> Result<Value, ApiError> {
         .filter(|(acl, on)| query.matches(&acl.principal) || query.matches(&on.resource_name))
         .collect();
     all.sort_by_key(|(acl, on)| (&acl.principal, on.resource_type, &on.resource_name));
-    let (page, paging) = query.cut(&all);
-    let rows = page.iter().map(|(acl, on)| {
+    let row = |(acl, on): &(&AclDescription, &DescribeAclsResource)| {
         json!({
             "principal": &*acl.principal, "host": &*acl.host,
             "allows": acl.permission_type == ALLOW,
@@ -46,7 +48,10 @@ pub fn list(survey: &Survey, query: &ListQuery) -> Result<Value, ApiError> {
             "kind": Kind::from_code(on.resource_type).map(Kind::word),
             "name": &*on.resource_name, "prefixed": on.pattern_type == PREFIXED,
         })
-    });
+    };
+    sorted.sort.apply(&mut all, &["principal", "operation", "kind", "name", "host"], row)?;
+    let (page, paging) = query.cut(&all);
+    let rows = page.iter().map(row);
     let may_edit =
         is_enforced && survey.may_administer(Operation::Alter, Kind::Cluster, CLUSTER)?;
     let kinds = Kind::ALL.iter().map(|kind| {

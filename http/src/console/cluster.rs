@@ -1,20 +1,29 @@
-//! The brokers of the cluster, the health of its partitions, and its reassignments.
+//! The brokers of the cluster and the health of its partitions.
 
-use super::listing::{ListQuery, long};
-use super::partitions::{self, Partition};
-use super::survey::{Survey, refusal};
-use crate::caller::{CLUSTER, Kind, Operation};
+use super::listing::{SortedQuery, long};
+use super::log_dirs::{self, Extra};
+use super::partitions::{self, Partition, Topic};
+use super::rates::Rates;
+use super::survey::Survey;
 use crate::error::ApiError;
 use anyhow::Result;
 use serde_json::{Value, json};
 use sordini_client::check_code;
 use sordini_core::report::{BrokerRow, Condition};
 use sordini_wire::message::describe_cluster::{DescribeClusterBroker, DescribeClusterRequest};
-use sordini_wire::message::describe_log_dirs::DescribeLogDirsRequest;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Brokers and health. `own` is this node's view, which it has even without a quorum.
-pub fn overview(survey: &Survey, own: &BrokerRow, query: &ListQuery) -> Result<Value, ApiError> {
+const BROKER_COLUMNS: &[&str] =
+    &["id", "leaders", "replicas", "disk_free", "rates.bytes_in", "rates.bytes_out"];
+
+/// Brokers and health. `own` is this node's view, which it has even without a quorum. The query
+/// sorts the brokers, and filters and pages the problems.
+pub fn overview(
+    survey: &Survey,
+    own: &BrokerRow,
+    rates: &Rates,
+    query: &SortedQuery,
+) -> Result<Value, ApiError> {
     let status = survey.context.monitor.status.get();
     if !status.is_ready() {
         let node = own.node_id;
@@ -31,12 +40,11 @@ pub fn overview(survey: &Survey, own: &BrokerRow, query: &ListQuery) -> Result<V
     let is_privileged = survey.may_describe_cluster("Disks and the conditions of brokers")?;
     let up = conditions.iter().filter(|(_, condition)| is_privileged && condition.is_some());
     let disks = survey.each("Disk figures", up.map(|(id, _)| (*id, ())).collect(), |link, ()| {
-        let response = link.call(&DescribeLogDirsRequest::default())?;
-        check_code(response.error_code, None, || "describe the log directory".into())?;
-        Ok(response.results.first().map(|disk| (disk.usable_bytes, disk.total_bytes)))
+        log_dirs::describe(link, &[], Extra::Nothing)
     });
+    let rates = rates.latest(survey)?;
     let brokers = conditions.iter().map(|(id, condition)| {
-        let (known, disk) = (registered.get(id), disks.get(id).copied().flatten());
+        let (known, disk) = (registered.get(id), disks.get(id));
         let count = |test: &dyn Fn(&&Partition) -> bool| {
             topics.is_some().then(|| all.clone().filter(test).count())
         };
@@ -57,59 +65,58 @@ pub fn overview(survey: &Survey, own: &BrokerRow, query: &ListQuery) -> Result<V
             "rack": known.and_then(|one| one.rack.as_deref()),
             "leaders": count(&|one| one.leader == Some(*id)),
             "replicas": count(&|one| one.replicas.contains(id)),
-            "disk_free": long(disk.map(|(free, _)| free)),
-            "disk_bytes": long(disk.map(|(_, total)| total).filter(|total| *total >= 0)),
+            "disk_free": long(disk.and_then(|disk| disk.free_bytes)),
+            "disk_bytes": long(disk.and_then(|disk| disk.total_bytes)),
+            "rates": rates.of_node(*id),
         })
     });
-    let mut troubled: Vec<&Partition> =
-        all.clone().filter(|one| one.problem().is_some() && query.matches(&one.id.0)).collect();
-    troubled.sort_by_key(|one| (one.leader.is_some(), one.problem() != Some("under min ISR")));
-    let (troubled, paging) = query.cut(&troubled);
+    let mut brokers: Vec<Value> = brokers.collect();
+    query.sort.apply(&mut brokers, BROKER_COLUMNS, Value::clone)?;
+    let list = query.list();
+    let troubled = topics.iter().flatten().filter(|topic| list.matches(&topic.name));
+    let mut troubled = Vec::from_iter(troubled.filter_map(|one| Some((severity(one)?, one))));
+    troubled.sort_by_key(|(severity, topic)| (topic.is_internal, *severity));
+    let (troubled, paging) = list.cut(&troubled);
+    let count = |test: fn(&Topic) -> bool| {
+        topics.as_ref().map(|topics| topics.iter().filter(|topic| test(topic)).count())
+    };
+    let is_single =
+        |topic: &Topic| topic.partitions.iter().any(|one| one.replication_factor() == 1);
     Ok(json!({
         "cluster": own.cluster_id,
         "controller": own.cluster.controller.map(|(node, _)| node.0),
-        "brokers": brokers.collect::<Value>(),
-        "topics": topics.as_ref().map(Vec::len),
+        "brokers": brokers,
+        "topics": count(|_| true), "internal_topics": count(|topic| topic.is_internal),
+        "single_replica_topics": count(is_single).filter(|_| conditions.len() > 1),
         "health": topics.is_some().then(|| partitions::health(all.clone())),
-        "problems": troubled.iter().map(|one| one.to_json()).collect::<Value>(),
+        "problems": troubled.iter().map(|(_, topic)| problem(topic)).collect::<Value>(),
         "paging": paging,
     }))
 }
 
+/// The rank of a topic's worst problem, if it has one; the lower the worse.
+fn severity(topic: &Topic) -> Option<(bool, bool)> {
+    let rank = |one: &Partition| Some((one.leader.is_some(), one.problem()? != "under min ISR"));
+    topic.partitions.iter().filter_map(rank).min()
+}
+
+/// One row for all partitions of a topic that have a problem.
+fn problem(topic: &Topic) -> Value {
+    let troubled = topic.partitions.iter().filter(|one| one.problem().is_some());
+    let mut absent = BTreeSet::<i32>::new();
+    for Partition { replicas, isr, adding, .. } in troubled.clone() {
+        absent.extend(replicas.iter().filter(|node| !isr.contains(node) && !adding.contains(node)));
+    }
+    json!({
+        "topic": &*topic.name, "internal": topic.is_internal, "affected": troubled.count(),
+        "health": partitions::health(topic.partitions.iter()), "out_of_sync": absent,
+    })
+}
+
 /// The registered brokers, also those that are down. Metadata tells anybody as much of the rest.
-fn registered(survey: &Survey) -> Result<BTreeMap<i32, DescribeClusterBroker>> {
+pub fn registered(survey: &Survey) -> Result<BTreeMap<i32, DescribeClusterBroker>> {
     let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
     let response = survey.local(|cluster| cluster.call(&request))?;
     check_code(response.error_code, response.error_message.as_deref(), || "list brokers".into())?;
     Ok(response.brokers.into_iter().map(|one| (one.broker_id, one)).collect())
-}
-
-/// The reassignments in progress. Progress is a new replica's size against the leader's.
-pub fn reassignments(survey: &Survey, query: &ListQuery) -> Result<Value, ApiError> {
-    survey.caller.require(Operation::Describe, Kind::Cluster, CLUSTER)?;
-    let mut topics = partitions::topics(survey, None).map_err(refusal)?;
-    partitions::add_reassignments(survey, &mut topics).map_err(refusal)?;
-    let all = topics.iter().flat_map(|topic| &topic.partitions);
-    let all: Vec<_> = all.filter(|one| one.is_reassigning() && query.matches(&one.id.0)).collect();
-    let (page, paging) = query.cut(&all);
-    let up = survey.local(|cluster| Ok(cluster.nodes()?.clone())).map_err(refusal)?;
-    let replicas = page.iter().flat_map(|one| {
-        let nodes = one.adding.iter().chain(&one.leader).filter(|node| up.contains_key(node));
-        nodes.map(|node| (*node, &one.id))
-    });
-    let sizes = partitions::sizes(survey, replicas)?;
-    let rows = page.iter().map(|one| {
-        let size = |node: &i32| sizes.get(node).map(|all| all.get(&one.id).copied().unwrap_or(0));
-        let copies = one.adding.iter().map(|node| {
-            json!({
-                "node": node, "up": up.contains_key(node), "in_sync": one.isr.contains(node),
-                "bytes": long(size(node)),
-            })
-        });
-        let mut row = one.to_json();
-        row["bytes"] = long(one.leader.as_ref().and_then(size));
-        row["copies"] = copies.collect();
-        row
-    });
-    Ok(json!({ "reassignments": rows.collect::<Value>(), "paging": paging }))
 }

@@ -1,10 +1,11 @@
-//! Filters, pages and sums of the console's lists.
+//! Filters, orders, pages and sums of the console's lists.
 //!
 //! Offsets and whatever derives from them are sent as strings, which JavaScript does not round.
 
 use crate::error::ApiError;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::cmp::Reverse;
 
 /// Rows per page.
 const PAGE_ROWS: usize = 50;
@@ -27,6 +28,11 @@ impl ListQuery {
         ListQuery { filter: filter.to_owned(), page }
     }
 
+    /// Whether it has a filter.
+    pub fn is_filtered(&self) -> bool {
+        !self.filter.is_empty()
+    }
+
     /// Whether a name passes the filter.
     pub fn matches(&self, name: &str) -> bool {
         self.filter.is_empty() || name.to_lowercase().contains(&self.filter.to_lowercase())
@@ -38,6 +44,78 @@ impl ListQuery {
         let page = self.page.clamp(1, pages);
         let rows = all.chunks(PAGE_ROWS).nth(page - 1).unwrap_or_default();
         (rows, json!({ "page": page, "pages": pages, "total": all.len() }))
+    }
+}
+
+/// The column that orders a whole list before it is paged; descending after a `-`.
+#[derive(Debug, Default, Deserialize)]
+pub struct Sort(String);
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum SortKey {
+    Number(i64),
+    Text(String),
+}
+
+impl Sort {
+    fn column(&self) -> &str {
+        self.0.strip_prefix('-').unwrap_or(&self.0)
+    }
+
+    /// Whether it is by one of these columns.
+    pub fn is_by(&self, columns: &[&str]) -> bool {
+        columns.contains(&self.column())
+    }
+
+    /// Orders items by a member of their rows, such as `lag` or `health.offline`. Unknown values
+    /// come last, and equal ones keep their order.
+    pub fn apply<T>(
+        &self,
+        all: &mut [T],
+        columns: &[&str],
+        row: impl Fn(&T) -> Value,
+    ) -> Result<(), ApiError> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        if !self.is_by(columns) {
+            let why = format!("this list can be sorted by {}", columns.join(", "));
+            return Err(ApiError::new(400, why));
+        }
+        all.sort_by_cached_key(|item| {
+            let row = row(item);
+            let cell = self.column().split('.').fold(&row, |value, name| &value[name]);
+            let key = match cell.get("value").unwrap_or(cell) {
+                // Small counts and rates; whatever may need 64 bits is a string.
+                Value::Number(number) => number.as_f64().map(|n| SortKey::Number((n * 1e3) as i64)),
+                Value::String(text) => {
+                    Some(text.parse().map_or_else(|_| SortKey::Text(text.clone()), SortKey::Number))
+                }
+                _ => None,
+            };
+            match self.0.starts_with('-') {
+                true => (key.is_none(), None, Reverse(key)),
+                false => (key.is_none(), key, Reverse(None)),
+            }
+        });
+        Ok(())
+    }
+}
+
+/// The query of a list that can be sorted.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct SortedQuery {
+    filter: String,
+    page: usize,
+    /// Its order.
+    pub sort: Sort,
+}
+
+impl SortedQuery {
+    /// Its filter and page.
+    pub fn list(&self) -> ListQuery {
+        ListQuery::new(&self.filter, self.page)
     }
 }
 
@@ -55,10 +133,14 @@ impl Total {
         (self.unknown == 0).then_some(self.sum)
     }
 
+    /// The sum of the known terms, unless all are unknown.
+    pub fn at_least(self) -> Option<i64> {
+        (self.known > 0 || self.unknown == 0).then_some(self.sum)
+    }
+
     /// `value` is null if no term is known, and a lower bound unless `unknown` is 0.
     pub fn to_json(self) -> Value {
-        let value = (self.known > 0 || self.unknown == 0).then_some(self.sum);
-        json!({ "value": long(value), "unknown": self.unknown })
+        json!({ "value": long(self.at_least()), "unknown": self.unknown })
     }
 }
 
@@ -112,6 +194,18 @@ mod tests {
         for wrong in ["6", "-1", "2-1", "0-99999999999", "a", "1,"] {
             assert!(select_partitions(wrong, 6).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn rows_are_sorted_by_value_with_unknown_ones_last() {
+        let sorted = |sort: &str| {
+            let mut all = [Some(10), None, Some(9), Some(100)];
+            let row = |n: &Option<i64>| json!({ "lag": Total::from_iter([*n]).to_json() });
+            Sort(sort.into()).apply(&mut all, &["lag"], row).map(|()| all)
+        };
+        assert_eq!(sorted("lag"), Ok([Some(9), Some(10), Some(100), None]));
+        assert_eq!(sorted("-lag"), Ok([Some(100), Some(10), Some(9), None]));
+        assert!(sorted("size").is_err_and(|error| error.code == 400));
     }
 
     #[test]

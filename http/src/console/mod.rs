@@ -4,8 +4,9 @@
 //! |---|---|
 //! | [`assets`] | the files of the page |
 //! | [`survey`] | Kafka calls to all nodes as the caller, with notes on what is missing |
-//! | [`partitions`], [`position`], [`listing`] | what the views share |
-//! | [`cluster`], [`topics`], [`groups`], [`acls`], [`records`] | the views |
+//! | [`partitions`], [`log_dirs`], [`position`], [`listing`], [`mod@format`] | what views share |
+//! | [`cluster`], [`broker`], [`reassignments`], [`rates`] | the views of the cluster |
+//! | [`topics`], [`records`], [`groups`], [`transactions`], [`configs`], [`acls`] | the others |
 //! | [`writes`] | creating topics and producing |
 //! | [`admin`] | the changes that need `--http-admin`, and the views of users and quotas |
 //! | [`status`], [`messages`] | `/state` and `/messages`, which show this node's view |
@@ -13,16 +14,23 @@
 mod acls;
 mod admin;
 mod assets;
+mod broker;
 mod cluster;
+mod configs;
+mod format;
 mod groups;
 mod listing;
+mod log_dirs;
 mod messages;
 mod partitions;
 mod position;
+mod rates;
+mod reassignments;
 mod records;
 mod status;
 mod survey;
 mod topics;
+mod transactions;
 mod writes;
 
 use crate::caller::{CLUSTER, Kind, Operation};
@@ -34,6 +42,7 @@ use crate::registry::Registry;
 use crate::request::{ApiRequest, ApiResponse};
 use axum::http::Method;
 use groups::history::History;
+use rates::Rates;
 use serde_json::{Value, json};
 use sordini_core::report::Row;
 use std::sync::Arc;
@@ -51,6 +60,7 @@ pub struct Console {
     context: Context,
     registry: Arc<Registry>,
     history: Arc<History>,
+    rates: Arc<Rates>,
     /// Searches and changes take long, and must not delay the views.
     lane: Lane,
     scans: Lane,
@@ -66,6 +76,7 @@ impl Console {
             context: context.clone(),
             registry: registry.clone(),
             history: History::start(context),
+            rates: Rates::start(context),
             lane: context.lane("console requests", 4),
             scans: context.lane("record queries", 2),
             changes: context.lane("console changes", 2),
@@ -86,6 +97,13 @@ impl Console {
                 self.require_messages(&request)?;
                 self.run(&self.scans, request, |console, survey, request| {
                     records::read(survey, console.registry.store(), &request.parameters()?)
+                })
+                .await
+            }
+            (&Method::GET, ["console", "download"]) => {
+                self.require_messages(&request)?;
+                self.run(&self.scans, request, |_, survey, request| {
+                    records::download::read(survey, &request.parameters()?)
                 })
                 .await
             }
@@ -125,14 +143,20 @@ impl Console {
 
     fn view(&self, survey: &Survey, request: &ApiRequest) -> Result<Value, ApiError> {
         match &*request.path[1] {
-            "topics" => topics::list(survey, &request.parameters()?),
+            "topics" => topics::list(survey, &self.rates, &request.parameters()?),
             "topic" => topics::detail(survey, &request.parameters()?),
             "topic-rights" => topics::rights(survey, &request.parameters()?),
-            "topic-configs" => topics::configs(survey, &request.parameters()?),
+            "topic-configs" => configs::of_topic(survey, &request.parameters()?),
+            "topic-transactions" => transactions::of_topic(survey, &request.parameters()?),
+            "transactions" => transactions::list(survey, &request.parameters()?),
+            "broker" => broker::disk(survey, &request.parameters()?),
+            "broker-configs" => configs::of_broker(survey, &request.parameters()?),
+            "rates" => self.rates.history(survey, &request.parameters()?),
+            "group-configs" => configs::of_group(survey, &request.parameters()?),
             "groups" => groups::list(survey, &request.parameters()?),
             "group" => groups::detail(survey, &request.parameters()?),
             "group-history" => self.history.of(survey, &request.parameters()?),
-            "reassignments" => cluster::reassignments(survey, &request.parameters()?),
+            "reassignments" => reassignments::list(survey, &request.parameters()?),
             "acls" => acls::list(survey, &request.parameters()?),
             "users" => admin::users::list(survey, &request.parameters()?),
             "quotas" => admin::quotas::list(survey, &request.parameters()?),
@@ -206,8 +230,8 @@ impl Console {
         let Some(Row::Broker(own)) = report.and_then(|report| report.rows().next().cloned()) else {
             return Err(ApiError::stopped());
         };
-        self.run(&self.lane, request, move |_, survey, request| {
-            cluster::overview(survey, &own, &request.parameters()?)
+        self.run(&self.lane, request, move |console, survey, request| {
+            cluster::overview(survey, &own, &console.rates, &request.parameters()?)
         })
         .await
     }

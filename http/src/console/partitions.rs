@@ -1,4 +1,4 @@
-//! The partitions that a caller may describe: replicas, health, offsets and sizes.
+//! The partitions that a caller may describe: replicas, health and offsets.
 
 use super::listing::check_name;
 use super::survey::{Survey, TIMEOUT, refusal};
@@ -7,7 +7,6 @@ use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use sordini_client::{Connection, ErrorCode, Str, TopicPartition, check_code};
 use sordini_wire::message::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use sordini_wire::message::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
 use sordini_wire::message::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
@@ -19,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The resource type of a topic in DescribeConfigs.
 const RESOURCE_TOPIC: i8 = 2;
 /// Partitions or topics per request, which a node serves in one turn of its event loop.
-const REQUEST_ITEMS_MAX: usize = 500;
+pub const REQUEST_ITEMS_MAX: usize = 500;
 
 /// A number for each partition whose node has told it.
 pub type Numbers = BTreeMap<TopicPartition, i64>;
@@ -66,8 +65,9 @@ impl Partition {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
+    /// Also if it is offline, as in the metrics and in `sordini cluster`.
     fn is_under_replicated(&self) -> bool {
-        self.leader.is_some() && self.isr.len() < self.replication_factor()
+        self.isr.len() < self.replication_factor()
     }
 
     /// A write needs a majority, whatever `min.insync.replicas` says.
@@ -114,6 +114,22 @@ pub fn topics(survey: &Survey, names: Option<BTreeSet<Str>>) -> Result<Vec<Topic
     let mut all: Vec<Topic> = found.into_iter().filter_map(|one| convert(one).ok()).collect();
     all.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(all)
+}
+
+/// The nodes that lead partitions of an internal topic, with a note if `what` may be missing.
+/// Unlike FindCoordinator, this creates no topic.
+pub fn coordinators(survey: &Survey, topic: &str, what: &str) -> Result<BTreeMap<i32, ()>> {
+    let metadata =
+        survey.privileged(|cluster| cluster.metadata(Some(vec![topic.into()]), false))?;
+    let shards = metadata.topics.iter().flat_map(|topic| &topic.partitions);
+    let offline = shards.clone().filter(|one| one.leader_id < 0).count();
+    if offline > 0 {
+        let all = shards.clone().count();
+        survey.note(format!(
+            "{what} may be missing: {offline} of {all} partitions of {topic} have no leader."
+        ));
+    }
+    Ok(shards.filter(|one| one.leader_id >= 0).map(|one| (one.leader_id, ())).collect())
 }
 
 /// One topic.
@@ -295,37 +311,6 @@ fn enumerate(ids: &[&TopicPartition]) -> String {
         0..=NAMED_MAX => format!("partitions {named}"),
         all => format!("partitions {named} and {} more", all - NAMED_MAX),
     }
-}
-
-/// The bytes of replicas, by node. The partitions of a topic must be adjacent.
-pub fn sizes<'a>(
-    survey: &Survey,
-    replicas: impl IntoIterator<Item = (i32, &'a TopicPartition)>,
-) -> Result<BTreeMap<i32, Numbers>> {
-    let mut work = BTreeMap::<i32, Vec<_>>::new();
-    replicas.into_iter().for_each(|(node, id)| work.entry(node).or_default().push(id));
-    if work.is_empty() || !survey.may_describe_cluster("Sizes")? {
-        return Ok(BTreeMap::new());
-    }
-    Ok(survey.each("Sizes", work, |link, ids| {
-        let mut found = Numbers::new();
-        for chunk in ids.chunks(REQUEST_ITEMS_MAX) {
-            let topics = chunk.chunk_by(|a, b| a.0 == b.0).map(|same| DescribableLogDirTopic {
-                topic: same[0].0.clone(),
-                partitions: same.iter().map(|id| id.1).collect(),
-                ..Default::default()
-            });
-            let topics = Some(topics.collect());
-            let response = link.call(&DescribeLogDirsRequest { topics, ..Default::default() })?;
-            check_code(response.error_code, None, || "describe the log directory".into())?;
-            for topic in response.results.iter().flat_map(|directory| &directory.topics) {
-                for one in &topic.partitions {
-                    found.insert((topic.name.clone(), one.partition_index), one.partition_size);
-                }
-            }
-        }
-        Ok(found)
-    }))
 }
 
 #[cfg(test)]

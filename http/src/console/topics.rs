@@ -1,15 +1,26 @@
-//! Topics with their partitions and configs.
+//! Topics with their partitions.
 
-use super::listing::{ListQuery, Total, check_name, long};
+use super::listing::{ListQuery, Sort, Total, long};
+use super::log_dirs::{self, Extra, Replica};
 use super::partitions::{self, Lookup, Numbers, Partition, Topic};
+use super::rates::Rates;
 use super::survey::{Survey, refusal};
 use crate::caller::{Kind, Operation};
 use crate::error::ApiError;
 use anyhow::Result;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use sordini_client::TopicPartition;
 use sordini_client::admin::describe_configs;
 use sordini_core::config::remote::REMOTE_ENABLE;
+use std::collections::BTreeMap;
+
+/// The columns of the list that only the leaders know, and the others.
+const LEADER_COLUMNS: &[&str] = &["records", "bytes", "remote_bytes"];
+const LOCAL_COLUMNS: &[&str] =
+    &["name", "health.partitions", "replication_factor", "rates.bytes_in", "rates.bytes_out"];
+const PARTITION_COLUMNS: &[&str] =
+    &["partition", "start", "end", "bytes", "remote_bytes", "leader"];
 
 /// The query of the list.
 #[derive(Debug, Default, Deserialize)]
@@ -17,6 +28,7 @@ use sordini_core::config::remote::REMOTE_ENABLE;
 pub struct TopicsQuery {
     filter: String,
     page: usize,
+    sort: Sort,
     /// Whether to include internal topics.
     internal: bool,
 }
@@ -30,6 +42,9 @@ pub struct DetailQuery {
     /// Counted from 1.
     #[serde(default)]
     pub page: usize,
+    /// The order of the partitions.
+    #[serde(default)]
+    pub sort: Sort,
 }
 
 /// The query that names a topic or group.
@@ -41,18 +56,28 @@ pub struct NameQuery {
 }
 
 /// What the leaders tell of some topics.
+#[derive(Default)]
 struct Figures {
     starts: Numbers,
     ends: Numbers,
-    sizes: Numbers,
+    sizes: BTreeMap<TopicPartition, Replica>,
 }
 
 impl Figures {
     fn of(survey: &Survey, topics: &[Topic]) -> Result<Figures> {
         let all = topics.iter().flat_map(|topic| &topic.partitions);
         let [starts, ends] = partitions::offsets(survey, all.clone(), [Lookup::Start, Lookup::End]);
-        let sizes = partitions::sizes(survey, all.filter_map(|one| Some((one.leader?, &one.id))))?;
-        Ok(Figures { starts, ends, sizes: sizes.into_values().flatten().collect() })
+        let leaders = all.filter_map(|one| Some((one.leader?, &one.id)));
+        let sizes = log_dirs::sizes(survey, leaders, Extra::Remote)?.into_values();
+        Ok(Figures { starts, ends, sizes: sizes.flat_map(|one| one.replicas).collect() })
+    }
+
+    fn bytes(&self, partition: &Partition) -> Option<i64> {
+        Some(self.sizes.get(&partition.id)?.bytes)
+    }
+
+    fn remote_bytes(&self, partition: &Partition) -> Option<i64> {
+        self.sizes.get(&partition.id)?.remote_bytes
     }
 
     fn records(&self, partition: &Partition) -> Option<i64> {
@@ -62,26 +87,39 @@ impl Figures {
     fn summary(&self, topic: &Topic) -> Value {
         let all = topic.partitions.iter();
         let records: Total = all.clone().map(|one| self.records(one)).collect();
-        let bytes: Total = all.clone().map(|one| self.sizes.get(&one.id).copied()).collect();
+        let bytes: Total = all.clone().map(|one| self.bytes(one)).collect();
+        let remote: Total = all.clone().map(|one| self.remote_bytes(one)).collect();
         json!({
             "name": &*topic.name, "id": topic.id.to_string(), "internal": topic.is_internal,
             "replication_factor": all.clone().map(Partition::replication_factor).min(),
             "health": partitions::health(all),
-            "records": records.to_json(), "bytes": bytes.to_json(),
+            "records": records.to_json(), "bytes": bytes.to_json(), "remote_bytes": remote.to_json(),
         })
     }
 }
 
-/// A page of topics. Only its partitions are looked up.
-pub fn list(survey: &Survey, query: &TopicsQuery) -> Result<Value, ApiError> {
+/// A page of topics, the user's first. Only its partitions are looked up, unless the order needs
+/// all.
+pub fn list(survey: &Survey, rates: &Rates, query: &TopicsQuery) -> Result<Value, ApiError> {
     let list = ListQuery::new(&query.filter, query.page);
     let mut all = partitions::topics(survey, None).map_err(refusal)?;
-    all.retain(|topic| (query.internal || !topic.is_internal) && list.matches(&topic.name));
+    all.retain(|topic| list.matches(&topic.name));
+    let matching = all.len();
+    all.retain(|topic| query.internal || !topic.is_internal);
     partitions::assess(survey, &mut all);
+    let (rates, needs_all) = (rates.latest(survey)?, query.sort.is_by(LEADER_COLUMNS));
+    let row = |figures: &Figures, topic: &Topic| {
+        let mut row = figures.summary(topic);
+        row["rates"] = rates.of_topic(topic);
+        row
+    };
+    let early = if needs_all { Figures::of(survey, &all)? } else { Figures::default() };
+    all.sort_by_key(|topic| topic.is_internal);
+    query.sort.apply(&mut all, &[LOCAL_COLUMNS, LEADER_COLUMNS].concat(), |it| row(&early, it))?;
     let (page, paging) = list.cut(&all);
-    let figures = Figures::of(survey, page)?;
-    let topics: Value = page.iter().map(|topic| figures.summary(topic)).collect();
-    Ok(json!({ "topics": topics, "paging": paging }))
+    let figures = if needs_all { early } else { Figures::of(survey, page)? };
+    let topics: Value = page.iter().map(|topic| row(&figures, topic)).collect();
+    Ok(json!({ "topics": topics, "paging": paging, "hidden": matching - all.len() }))
 }
 
 /// A topic with a page of its partitions.
@@ -89,13 +127,19 @@ pub fn detail(survey: &Survey, query: &DetailQuery) -> Result<Value, ApiError> {
     let mut topics = [partitions::topic(survey, &query.name)?];
     partitions::assess(survey, &mut topics);
     let figures = Figures::of(survey, &topics)?;
-    let (page, paging) = ListQuery::new("", query.page).cut(&topics[0].partitions);
-    let tiers = survey.or_note("Tiers", tiers(survey, &query.name, page)).flatten();
-    let rows = page.iter().map(|one| {
+    let row = |one: &Partition| {
         let mut row = one.to_json();
         row["start"] = long(figures.starts.get(&one.id).copied());
         row["end"] = long(figures.ends.get(&one.id).copied());
-        row["bytes"] = long(figures.sizes.get(&one.id).copied());
+        row["bytes"] = long(figures.bytes(one));
+        row["remote_bytes"] = long(figures.remote_bytes(one));
+        row
+    };
+    query.sort.apply(&mut topics[0].partitions, PARTITION_COLUMNS, row)?;
+    let (page, paging) = ListQuery::new("", query.page).cut(&topics[0].partitions);
+    let tiers = survey.or_note("Tiers", tiers(survey, &query.name, page)).flatten();
+    let rows = page.iter().map(|one| {
+        let mut row = row(one);
         if let Some([local, tiered]) = &tiers {
             row["local_start"] = long(local.get(&one.id).copied());
             row["last_tiered"] = long(tiered.get(&one.id).copied());
@@ -126,25 +170,4 @@ pub fn rights(survey: &Survey, NameQuery { name }: &NameQuery) -> Result<Value, 
         "produce": survey.context.writes && may(Operation::Write)?,
         "grow": administer(Operation::Alter)?, "delete": administer(Operation::Delete)?,
     }))
-}
-
-/// The configs of a topic, those that are set on it first.
-pub fn configs(survey: &Survey, NameQuery { name }: &NameQuery) -> Result<Value, ApiError> {
-    check_name(name)?;
-    survey.caller.require(Operation::DescribeConfigs, Kind::Topic, name)?;
-    let configs = survey.local(|cluster| describe_configs(cluster, name, None));
-    let mut configs = configs.map_err(refusal)?;
-    configs.sort_by(|a, b| (a.config_source, &a.name).cmp(&(b.config_source, &b.name)));
-    let rows = configs.iter().map(|config| {
-        let source = match config.config_source {
-            1 => "topic",
-            2 => "broker",
-            3 => "cluster",
-            4 => "broker's file",
-            _ => "default",
-        };
-        json!({ "name": &*config.name, "value": config.value.as_deref(), "source": source })
-    });
-    let may_edit = survey.may_administer(Operation::AlterConfigs, Kind::Topic, name)?;
-    Ok(json!({ "configs": rows.collect::<Value>(), "may_edit": may_edit }))
 }

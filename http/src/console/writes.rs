@@ -1,5 +1,7 @@
 //! Creates topics and produces records.
 
+use super::cluster::registered;
+use super::format::Format;
 use super::listing::check_name;
 use super::partitions;
 use super::survey::{Survey, reason, refusal};
@@ -14,6 +16,7 @@ use sordini_client::producer::{Acks, Partitioner, produce_request};
 use sordini_client::time::now_ms;
 use sordini_client::{Codec, check_code, is_disconnected};
 use sordini_wire::batch::BatchBuilder;
+use std::collections::BTreeMap;
 
 /// The last Produce version with topic names.
 const BY_NAME: i16 = 12;
@@ -40,10 +43,22 @@ pub fn create_topic(survey: &Survey, creation: Creation) -> Result<Value, ApiErr
     (topic.partitions, topic.replication_factor) = (partitions, replication_factor);
     topic.configs = configs.into_iter().map(|(key, value)| (key, Some(value))).collect();
     let created = survey.caller.with_cluster(|cluster| {
-        let result = admin::create_topics(cluster, &[topic], validate_only)?.pop();
-        result.context("the CreateTopics response is empty")?
+        admin::create_assigned_topic(cluster, &topic, &BTreeMap::new(), validate_only)
     });
-    Ok(json!({ "name": name, "partitions": created.map_err(refusal)? }))
+    let (count, factor) = created.map_err(refusal)?;
+    // The broker reports both only to those who may describe the topic's configs.
+    let count = Some(count).filter(|count| *count > 0).or(partitions);
+    let factor = Some(factor).filter(|factor| *factor > 0).or(replication_factor);
+    let nodes = survey.or_note("Brokers", registered(survey)).map_or(1, |all| all.len());
+    let warning = (factor == Some(1) && nodes > 1).then(|| {
+        format!(
+            "The topic has one replica, although the cluster has {nodes} nodes. A partition is \
+             offline while its node is down, and is lost with that node's disk."
+        )
+    });
+    Ok(
+        json!({ "name": name, "partitions": count, "replication_factor": factor, "warning": warning }),
+    )
 }
 
 /// The body that produces a record.
@@ -61,43 +76,30 @@ pub struct NewRecord {
 }
 
 #[derive(Debug, Deserialize)]
-#[serde(tag = "format", rename_all = "lowercase", deny_unknown_fields)]
-enum Data {
-    Text {
-        text: String,
-    },
-    Hex {
-        text: String,
-    },
-    /// JSON, to be encoded with a registered schema.
-    Schema {
-        text: String,
-        schema: i32,
-    },
+#[serde(deny_unknown_fields)]
+struct Data {
+    format: Format,
+    text: String,
+    /// The ID of the schema with which JSON is encoded.
+    schema: Option<i32>,
 }
 
 impl Data {
     fn into_bytes(self, schemas: &Session<'_>, what: &str) -> Result<Vec<u8>, ApiError> {
         let invalid = |why: String| ApiError::new(400, format!("the {what} {why}"));
-        match self {
-            Data::Text { text } => Ok(text.into_bytes()),
-            Data::Hex { text } => {
-                from_hex(&text).ok_or_else(|| invalid("is not pairs of hex digits".into()))
-            }
-            Data::Schema { text, schema } => {
-                let data = schemas.encode(schema, &text)?;
+        match (self.format, self.schema) {
+            (Format::Schema, Some(schema)) => {
+                let data = schemas.accept(schema, &self.text)?;
                 let data =
                     data.map_err(|why| invalid(format!("does not fit its schema: {why}")))?;
                 Ok([&[0][..], &schema.to_be_bytes(), &data].concat())
             }
+            (_, Some(_)) => Err(invalid("has a schema ID, but not the format schema".into())),
+            (format, None) => {
+                format.parse(&self.text).map_err(|expected| invalid(format!("is not {expected}")))
+            }
         }
     }
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digits = text.chars().filter(|c| !c.is_whitespace()).map(|c| Some(c.to_digit(16)? as u8));
-    let digits: Vec<u8> = digits.collect::<Option<_>>()?;
-    digits.chunks(2).map(|pair| Some(pair[0] << 4 | pair.get(1)?)).collect()
 }
 
 /// Produces one record with `acks=all`. It is sent once, and needs no leader but its own.

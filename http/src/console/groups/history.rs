@@ -19,12 +19,12 @@ const WATCHED_INTERVAL: Duration = Duration::from_secs(10);
 const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 /// How long a look counts.
 const WATCH_TIME: Duration = Duration::from_secs(60);
-/// Each so many committed offsets add one interval, so that the cost per second is bounded.
+/// Each so many partitions of groups add one interval, so that the cost per second is bounded.
 const OFFSETS_PER_INTERVAL: usize = 10_000;
 /// With these limits the history takes at most 16 MiB, and the names.
 const SAMPLES_MAX: usize = 720;
 const SERIES_MAX: usize = 2000;
-/// A sample that could not be taken.
+/// A sample that could not be taken. Lower values stand for lower bounds, see [`pack`].
 const UNKNOWN: i64 = -1;
 
 /// A group and a topic. Topics are kept apart, since a user may be denied some of them.
@@ -48,7 +48,7 @@ struct Samples {
     notes: Vec<String>,
     /// Whether a limit left out some series.
     is_full: bool,
-    /// The committed offsets in the last sample.
+    /// The partitions of all groups in the last sample.
     offsets: usize,
 }
 
@@ -71,6 +71,18 @@ impl Samples {
         self.is_full = lags.len() > room;
         self.series.extend(lags.into_iter().take(room).map(|(series, lag)| (series, [lag].into())));
     }
+}
+
+/// A sum in one number, so that a sample takes 8 bytes: a lower bound is stored below [`UNKNOWN`].
+fn pack(lag: Total) -> i64 {
+    let partial = || lag.at_least().map(|known| (UNKNOWN - 1).saturating_sub(known));
+    lag.exact().or_else(partial).unwrap_or(UNKNOWN)
+}
+
+/// The terms of that sum.
+fn unpack(lag: i64) -> impl Iterator<Item = Option<i64>> {
+    let known = if lag >= 0 { Some(lag) } else { (lag != UNKNOWN).then(|| UNKNOWN - 1 - lag) };
+    known.map(Some).into_iter().chain((lag < 0).then_some(None))
 }
 
 impl History {
@@ -110,16 +122,16 @@ impl History {
         let is_cut = groups.len() > GROUPS_MAX;
         groups.truncate(GROUPS_MAX);
         lag::add_offsets(survey, &mut groups);
+        lag::add_members(survey, &mut groups);
         let is_complete = survey.notes().is_empty();
-        let ends = lag::ends(survey, &groups);
+        let bounds = lag::bounds(survey, &groups);
         let (mut lags, mut offsets) = (BTreeMap::new(), 0);
         for group in &groups {
-            let committed = Vec::from_iter(group.committed.iter().flatten());
-            offsets += committed.len();
-            for same in committed.chunk_by(|a, b| a.0.0 == b.0.0) {
-                let total: Total = same.iter().map(|(id, _)| group.lag_in(&ends, id)).collect();
-                let series = (group.name().to_string(), same[0].0.0.to_string());
-                lags.insert(series, total.exact().unwrap_or(UNKNOWN));
+            let partitions = Vec::from_iter(group.partitions(&bounds));
+            offsets += partitions.len();
+            for same in partitions.chunk_by(|a, b| a.0 == b.0) {
+                let total: Total = same.iter().map(|id| group.lag_in(&bounds, id)).collect();
+                lags.insert((group.name().to_string(), same[0].0.to_string()), pack(total));
             }
         }
         let mut samples = lock(&self.samples);
@@ -128,7 +140,8 @@ impl History {
         (samples.notes, samples.offsets) = (survey.notes(), offsets);
     }
 
-    /// A group's lag in the topics that the caller may describe. Null marks a gap.
+    /// A group's lag in the topics that the caller may describe. Where `lag` is null,
+    /// `at_least` may have a lower bound.
     pub fn of(&self, survey: &Survey, NameQuery { name }: &NameQuery) -> Result<Value, ApiError> {
         survey.caller.require(Operation::Describe, Kind::Group, name)?;
         if !self.is_watched() {
@@ -150,8 +163,9 @@ impl History {
         let length = visible.iter().map(|values| values.len()).max().unwrap_or(0);
         let points = (1..=length).rev().map(|age| {
             let lags = visible.iter().filter_map(|all| all.get(all.len().checked_sub(age)?));
-            let total: Total = lags.map(|lag| (*lag != UNKNOWN).then_some(*lag)).collect();
-            json!({ "time": times[times.len() - age], "lag": long(total.exact()) })
+            let total: Total = lags.flat_map(|lag| unpack(*lag)).collect();
+            let (lag, at_least) = (long(total.exact()), long(total.at_least()));
+            json!({ "time": times[times.len() - age], "lag": lag, "at_least": at_least })
         });
         if is_full {
             survey.note(format!(
@@ -159,7 +173,7 @@ impl History {
                  a group and a topic."
             ));
         }
-        let has_gap = visible.iter().any(|values| values.back() == Some(&UNKNOWN));
+        let has_gap = visible.iter().any(|values| values.back().is_some_and(|lag| *lag < 0));
         if has_gap || visible.is_empty() {
             // Only notes about whole nodes name no topic.
             let about_nodes = notes.iter().filter(|note| note.contains(" from node "));

@@ -44,28 +44,74 @@ impl Group {
         self.listed.group_type.eq_ignore_ascii_case(SHARE)
     }
 
-    /// The lag in the partitions with an offset, of all topics or of one.
-    pub fn lag(&self, ends: &Numbers, topic: Option<&str>) -> Total {
-        self.sum(topic, |id| self.lag_in(ends, id))
+    /// The topics in which it has an offset or an assignment.
+    pub fn topics(&self) -> BTreeSet<&Str> {
+        let committed = self.committed.iter().flat_map(Numbers::keys).map(|(topic, _)| topic);
+        let members = self.members.iter().flat_map(BTreeMap::values);
+        committed.chain(members.flat_map(|member| member.owns.keys())).collect()
     }
 
-    /// The lag in one partition. An offset beyond the end counts as none.
-    pub fn lag_in(&self, ends: &Numbers, id: &TopicPartition) -> Option<i64> {
-        match self.is_share() {
-            true => self.progress.get(id)?.lag,
-            false => Some(ends.get(id)?.saturating_sub(*self.committed.as_ref()?.get(id)?).max(0)),
+    /// All partitions of those topics, since records also wait where it has not committed.
+    pub fn partitions(&self, bounds: &Bounds) -> BTreeSet<TopicPartition> {
+        let mut all = BTreeSet::from_iter(self.committed.iter().flat_map(Numbers::keys).cloned());
+        for topic in self.topics() {
+            let count = bounds.counts.get(topic).copied().unwrap_or(0);
+            all.extend((0..count).map(|index| (topic.clone(), index)));
         }
+        // A task's partition need not exist in every topic that its subtopology reads.
+        let assigned = self.members.iter().flat_map(BTreeMap::values).flat_map(assigned);
+        all.extend(assigned.filter(|(topic, _)| !bounds.counts.contains_key(topic)));
+        all
+    }
+
+    /// Its offset in a partition.
+    pub fn offset(&self, id: &TopicPartition) -> Option<i64> {
+        self.committed.as_ref()?.get(id).copied()
+    }
+
+    /// The lag in all its topics or in one.
+    pub fn lag(&self, bounds: &Bounds, topic: Option<&str>) -> Total {
+        let all = self.partitions(bounds);
+        let selected = all.iter().filter(|id| topic.is_none_or(|name| *id.0 == *name));
+        // Unknown offsets or members may hide further topics.
+        let hides_members = self.members.is_none() && &*self.listed.group_state != "Empty";
+        let is_partial = self.committed.is_none() || hides_members && topic.is_none();
+        selected.map(|id| self.lag_in(bounds, id)).chain(is_partial.then_some(None)).collect()
+    }
+
+    /// The lag in one partition. An offset beyond the end counts as none. Without an offset it
+    /// depends on where the consumer started, unless the partition is empty.
+    pub fn lag_in(&self, bounds: &Bounds, id: &TopicPartition) -> Option<i64> {
+        match self.offset(id) {
+            None => self.uncommitted(bounds, id).filter(|records| *records == 0),
+            Some(_) if self.is_share() => self.progress.get(id)?.lag,
+            Some(offset) => Some(bounds.ends.get(id)?.saturating_sub(offset).max(0)),
+        }
+    }
+
+    /// The offsets of a partition in which it is known to have no offset.
+    pub fn uncommitted(&self, bounds: &Bounds, id: &TopicPartition) -> Option<i64> {
+        self.committed.as_ref().filter(|all| !all.contains_key(id))?;
+        Some((bounds.ends.get(id)? - bounds.starts.get(id)?).max(0))
     }
 
     /// Adds up a figure of a share group's progress, in all topics or in one.
     pub fn total(&self, topic: Option<&str>, figure: fn(&Progress) -> Option<i64>) -> Total {
-        self.sum(topic, |id| figure(self.progress.get(id)?))
-    }
-
-    fn sum(&self, topic: Option<&str>, term: impl Fn(&TopicPartition) -> Option<i64>) -> Total {
         let Some(committed) = &self.committed else { return Total::from_iter([None]) };
-        committed.keys().filter(|id| topic.is_none_or(|name| *id.0 == *name)).map(term).collect()
+        let selected = committed.keys().filter(|id| topic.is_none_or(|name| *id.0 == *name));
+        selected.map(|id| figure(self.progress.get(id)?)).collect()
     }
+}
+
+/// What the leaders tell of the topics of some groups.
+#[derive(Default)]
+pub struct Bounds {
+    /// The end offsets.
+    pub ends: Numbers,
+    /// The start offsets, if some group lacks an offset.
+    starts: Numbers,
+    /// The number of partitions of each topic.
+    counts: BTreeMap<Str, i32>,
 }
 
 /// The partitions that are assigned to a member.
@@ -73,21 +119,10 @@ pub fn assigned(member: &Member) -> impl Iterator<Item = TopicPartition> {
     member.owns.iter().flat_map(|(name, all)| all.iter().map(|index| (name.clone(), *index)))
 }
 
-/// The groups that the caller may list, sorted. Unlike FindCoordinator, this creates no topic.
+/// The groups that the caller may list, sorted.
 pub fn list(survey: &Survey) -> Result<Vec<Group>> {
-    let offsets_topic = || Some(vec![Str::from("__consumer_offsets")]);
-    let metadata = survey.privileged(|cluster| cluster.metadata(offsets_topic(), false))?;
-    let shards = metadata.topics.iter().flat_map(|topic| &topic.partitions);
-    let offline = shards.clone().filter(|one| one.leader_id < 0).count();
-    if offline > 0 {
-        survey.note(format!(
-            "Groups may be missing: {offline} of {} partitions of __consumer_offsets have no \
-             leader.",
-            shards.clone().count()
-        ));
-    }
-    let leaders = shards.filter(|one| one.leader_id >= 0).map(|one| (one.leader_id, ()));
-    let found = survey.each("Groups", leaders.collect(), |link, ()| {
+    let coordinators = partitions::coordinators(survey, "__consumer_offsets", "Groups")?;
+    let found = survey.each("Groups", coordinators, |link, ()| {
         let response = link.call(&ListGroupsRequest::default())?;
         let checked = check_code(response.error_code, None, || "list all groups".into());
         survey.or_note("Some groups", checked);
@@ -194,15 +229,21 @@ fn fetch_offsets(link: &mut Connection, groups: Vec<Str>) -> Result<Vec<(Str, Re
     Ok(found)
 }
 
-/// The end offsets of the partitions that groups have committed or been assigned.
-pub fn ends(survey: &Survey, groups: &[Group]) -> Numbers {
-    let committed = groups.iter().flat_map(|group| &group.committed).flat_map(Numbers::keys);
-    let members = groups.iter().flat_map(|group| &group.members).flat_map(BTreeMap::values);
-    let wanted: BTreeSet<_> = committed.cloned().chain(members.flat_map(assigned)).collect();
-    let names = wanted.iter().map(|(name, _)| name.clone()).collect();
+/// Asks the leaders about the topics of groups.
+pub fn bounds(survey: &Survey, groups: &[Group]) -> Bounds {
+    let names = groups.iter().flat_map(Group::topics).cloned().collect();
     let topics = survey.or_note("End offsets", partitions::topics(survey, Some(names)));
-    let all = topics.iter().flatten().flat_map(|topic| &topic.partitions);
-    let all = all.filter(|one| wanted.contains(&one.id));
-    let [ends] = partitions::offsets(survey, all, [Lookup::End]);
-    ends
+    let topics = topics.unwrap_or_default();
+    let counts = topics.iter().map(|one| (one.name.clone(), one.partitions.len() as i32)).collect();
+    let mut bounds = Bounds { counts, ..Bounds::default() };
+    let lacks_offset =
+        |group: &Group| group.partitions(&bounds).iter().any(|id| group.offset(id).is_none());
+    let all = topics.iter().flat_map(|topic| &topic.partitions);
+    if groups.iter().any(lacks_offset) {
+        [bounds.starts, bounds.ends] =
+            partitions::offsets(survey, all, [Lookup::Start, Lookup::End]);
+    } else {
+        [bounds.ends] = partitions::offsets(survey, all, [Lookup::End]);
+    }
+    bounds
 }

@@ -4,23 +4,27 @@ pub mod history;
 mod lag;
 pub mod reset;
 
-use super::listing::{ListQuery, long};
-use super::partitions::Numbers;
+use super::listing::{ListQuery, Sort, Total, long};
 use super::survey::{Survey, refusal};
 use super::topics::DetailQuery;
 use crate::caller::{Kind, Operation};
 use crate::error::ApiError;
-use lag::Group;
+use lag::{Bounds, Group};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sordini_client::Str;
 use sordini_client::admin::groups::{Member, Task, Topology};
+use sordini_client::{Str, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most groups whose offsets are fetched at once.
 const GROUPS_MAX: usize = 2000;
 /// The most members that are listed.
 const MEMBERS_MAX: usize = 500;
+/// The columns of the list that ListGroups has, and those that need further requests.
+const LISTED_COLUMNS: &[&str] = &["name", "state", "type", "coordinator"];
+const DESCRIBED_COLUMNS: &[&str] = &["member_count", "lag", "in_flight", "redelivering"];
+const PARTITION_COLUMNS: &[&str] =
+    &["topic", "partition", "committed", "end", "lag", "client", "in_flight", "redelivering"];
 
 /// The query of the list.
 #[derive(Debug, Default, Deserialize)]
@@ -28,7 +32,8 @@ const MEMBERS_MAX: usize = 500;
 pub struct GroupsQuery {
     filter: String,
     page: usize,
-    /// Only groups with offsets in this topic, and their lag in it.
+    sort: Sort,
+    /// Only groups with offsets or assignments in this topic, and their lag in it.
     topic: Option<String>,
 }
 
@@ -37,32 +42,46 @@ pub fn list(survey: &Survey, query: &GroupsQuery) -> Result<Value, ApiError> {
     let (list, topic) = (ListQuery::new(&query.filter, query.page), query.topic.as_deref());
     let mut all = lag::list(survey).map_err(refusal)?;
     all.retain(|group| list.matches(group.name()));
-    if let Some(topic) = topic {
+    let describe = |groups: &mut [Group]| {
+        lag::add_offsets(survey, groups);
+        lag::add_members(survey, groups);
+    };
+    let (sorts_all, mut bounds) = (query.sort.is_by(DESCRIBED_COLUMNS), Bounds::default());
+    let needs_all = sorts_all || topic.is_some();
+    if needs_all {
         if all.len() > GROUPS_MAX {
             survey.note(format!("Only the first {GROUPS_MAX} groups were checked; use a filter."));
             all.truncate(GROUPS_MAX);
         }
-        lag::add_offsets(survey, &mut all);
-        all.retain(|one| one.committed.iter().flatten().any(|(id, _)| *id.0 == *topic));
+        describe(&mut all);
+        all.retain(|group| {
+            topic.is_none_or(|topic| group.topics().iter().any(|it| ***it == *topic))
+        });
     }
+    if sorts_all {
+        bounds = lag::bounds(survey, &all);
+    }
+    let columns = [LISTED_COLUMNS, DESCRIBED_COLUMNS].concat();
+    query.sort.apply(&mut all, &columns, |group| summary(group, &bounds, topic))?;
     let indexes: Vec<usize> = (0..all.len()).collect();
     let (indexes, paging) = list.cut(&indexes);
     let page = &mut all[indexes.first().copied().unwrap_or(0)..][..indexes.len()];
-    if topic.is_none() {
-        lag::add_offsets(survey, page);
+    if !needs_all {
+        describe(page);
     }
-    lag::add_members(survey, page);
-    let ends = lag::ends(survey, page);
-    let groups: Value = page.iter().map(|group| summary(group, &ends, topic)).collect();
+    if !sorts_all {
+        bounds = lag::bounds(survey, page);
+    }
+    let groups: Value = page.iter().map(|group| summary(group, &bounds, topic)).collect();
     Ok(json!({ "groups": groups, "paging": paging }))
 }
 
-fn summary(group: &Group, ends: &Numbers, topic: Option<&str>) -> Value {
+fn summary(group: &Group, bounds: &Bounds, topic: Option<&str>) -> Value {
     let mut summary = json!({
         "name": &**group.name(), "state": &*group.listed.group_state,
         "type": &*group.listed.group_type, "coordinator": group.coordinator,
         "member_count": group.members.as_ref().map(BTreeMap::len),
-        "lag": group.lag(ends, topic).to_json(),
+        "lag": group.lag(bounds, topic).to_json(),
     });
     if group.is_share() {
         summary["in_flight"] = group.total(topic, |one| one.in_flight).to_json();
@@ -90,27 +109,21 @@ fn find(survey: &Survey, name: &str) -> Result<[Group; 1], ApiError> {
 /// A group with its members and a page of its partitions.
 pub fn detail(survey: &Survey, query: &DetailQuery) -> Result<Value, ApiError> {
     let groups = find(survey, &query.name)?;
-    let (ends, [group]) = (lag::ends(survey, &groups), &groups);
+    let (bounds, [group]) = (lag::bounds(survey, &groups), &groups);
     let members = Vec::from_iter(group.members.iter().flatten());
-    let mut rows = BTreeMap::<_, (Option<i64>, Vec<&Member>)>::new();
-    for (id, offset) in group.committed.iter().flatten() {
-        rows.entry(id.clone()).or_default().0 = Some(*offset);
-    }
+    let rows = group.partitions(&bounds).into_iter().map(|id| (id, Vec::new()));
+    let mut rows = BTreeMap::from_iter(rows);
     for (_, member) in &members {
-        lag::assigned(member).for_each(|id| rows.entry(id).or_default().1.push(member));
+        for id in lag::assigned(member) {
+            rows.entry(id).and_modify(|readers| readers.push(*member));
+        }
     }
-    // A task's partition need not exist in every topic that its subtopology reads.
-    if group.topology.is_some() {
-        rows.retain(|id, (committed, _)| committed.is_some() || ends.contains_key(id));
-    }
-    let rows = Vec::from_iter(rows);
-    let mut topics: Vec<&str> = rows.iter().map(|(id, _)| &*id.0).collect();
-    topics.dedup();
-    let (page, paging) = ListQuery::new("", query.page).cut(&rows);
-    let partitions = page.iter().map(|(id, (committed, readers))| {
+    let mut rows = Vec::from_iter(rows);
+    let row = |(id, readers): &(TopicPartition, Vec<&Member>)| {
         let mut row = json!({
-            "topic": &*id.0, "partition": id.1, "committed": long(*committed),
-            "end": long(ends.get(id).copied()), "lag": long(group.lag_in(&ends, id)),
+            "topic": &*id.0, "partition": id.1, "committed": long(group.offset(id)),
+            "end": long(bounds.ends.get(id).copied()), "lag": long(group.lag_in(&bounds, id)),
+            "uncommitted": long(group.uncommitted(&bounds, id)),
             "client": readers.last().filter(|_| !group.is_share()).map(|member| &*member.client),
         });
         if group.is_share() {
@@ -120,7 +133,10 @@ pub fn detail(survey: &Survey, query: &DetailQuery) -> Result<Value, ApiError> {
             row["member_count"] = json!(readers.len());
         }
         row
-    });
+    };
+    query.sort.apply(&mut rows, PARTITION_COLUMNS, row)?;
+    let (page, paging) = ListQuery::new("", query.page).cut(&rows);
+    let partitions = page.iter().map(row);
     if members.len() > MEMBERS_MAX {
         survey.note(format!("Only the first {MEMBERS_MAX} members are listed."));
     }
@@ -137,10 +153,15 @@ pub fn detail(survey: &Survey, query: &DetailQuery) -> Result<Value, ApiError> {
         }
         row
     });
-    let mut response = summary(group, &ends, None);
+    let uncommitted = rows.iter().filter_map(|(id, _)| group.uncommitted(&bounds, id));
+    let uncommitted = Vec::from_iter(uncommitted.filter(|records| *records > 0).map(Some));
+    let mut response = summary(group, &bounds, None);
+    response["uncommitted"] = json!({
+        "partitions": uncommitted.len(), "records": long(Total::from_iter(uncommitted).exact()),
+    });
     response["members"] = members.collect();
     response["topology"] = json!(group.topology.as_ref().map(topology));
-    response["topics"] = json!(topics);
+    response["topics"] = json!(Vec::from_iter(group.topics().into_iter().map(Str::as_str)));
     response["partitions"] = partitions.collect();
     response["paging"] = paging;
     response["may_reset"] =

@@ -34,22 +34,22 @@ const CLUSTER = "kafka-cluster";
 
 /** @type {import("./widgets.js").Column<Acl>[]} */
 const COLUMNS = [
-  ["Principal", (acl) => acl.principal],
+  ["Principal", (acl) => acl.principal, "", "principal"],
   ["Permission", (acl) => (acl.allows ? badge("allow", "good") : badge("deny", "bad")), "badges"],
-  ["Operation", (acl) => acl.operation, "word"],
-  ["Type", (acl) => acl.kind, "word"],
-  ["Resource", (acl) => [acl.name, acl.prefixed && quiet(" (prefix)")]],
-  ["Host", (acl) => acl.host, "word"],
+  ["Operation", (acl) => acl.operation, "word", "operation"],
+  ["Type", (acl) => acl.kind, "word", "kind"],
+  ["Resource", (acl) => [acl.name, acl.prefixed && quiet(" (prefix)")], "", "name"],
+  ["Host", (acl) => acl.host, "word", "host"],
 ];
 
 /** @param {import("./route.js").Route} route */
 export function aclsView(route) {
-  const { filter, page } = route.query;
+  const { filter, page, sort } = route.query;
   /** @type {Kind[]} */
   let kinds = [];
   const actions = el("span");
   /** @type {() => Promise<Listing>} */
-  const load = () => get("console/acls", { filter, page }, route.signal);
+  const load = () => get("console/acls", { filter, page, sort }, route.signal);
   /** @param {Acl} acl */
   const remove = (acl) => button("Delete", () => deleteAcl(acl), { class: "danger" });
   const region = live(route, load, (all) => {
@@ -58,9 +58,10 @@ export function aclsView(route) {
       fill(actions, all.may_edit && button("Add ACLs", () => addAcls(kinds)));
     }
     const columns = [...COLUMNS, ...actionColumn(all.may_edit, remove)];
+    const empty = filter ? "No ACL matches." : "There are no ACLs.";
     return [
       all.enforced
-        ? table("ACLs", all.acls, columns, filter ? "No ACL matches." : "There are no ACLs.")
+        ? table("ACLs", all.acls, columns, empty, route)
         : note("ACLs are not enforced, because authorizer.class.name is not set."),
       pager(route, all.paging),
     ];

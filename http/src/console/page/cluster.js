@@ -1,10 +1,11 @@
-// Brokers, the health of partitions, and reassignments.
+// Brokers, throughput, and the health of partitions.
 
 import { get } from "./api.js";
 import { el } from "./dom.js";
 import { UNKNOWN, bytes, count, plural } from "./format.js";
+import { RATE_COLUMNS, busiestSection, loadRates, ratesSection } from "./rates.js";
 import {
-  badge, facts, filterForm, heading, link, live, note, pager, quiet, table,
+  badge, facts, heading, link, live, note, pager, quiet, table, topicLink,
 } from "./widgets.js";
 
 /** @import { Long, Paging } from "./api.js" */
@@ -39,6 +40,15 @@ import {
  * @property {number | null} replicas
  * @property {Long | null} disk_free
  * @property {Long | null} disk_bytes
+ * @property {import("./rates.js").Rates | null} rates
+ */
+/**
+ * @typedef {object} Problem
+ * @property {string} topic
+ * @property {boolean} internal
+ * @property {number} affected
+ * @property {Health} health
+ * @property {number[]} out_of_sync
  */
 /**
  * @typedef {object} Cluster
@@ -46,25 +56,27 @@ import {
  * @property {number | null} controller
  * @property {Broker[]} brokers
  * @property {number | null} topics
+ * @property {number | null} internal_topics
+ * @property {number | null} single_replica_topics
  * @property {Health | null} health
- * @property {Partition[]} problems
+ * @property {Problem[]} problems
  * @property {Paging} paging
  */
-/** @typedef {{node: number, up: boolean, in_sync: boolean, bytes: Long | null}} Copy */
-/** @typedef {Partition & {bytes: Long | null, copies: Copy[]}} Reassignment */
-
-/** @type {Column<Partition>[]} */
-const NAME_COLUMNS = [
-  ["Topic", (one) => link(["topics", one.topic], one.topic)],
-  ["Partition", (one) => one.partition, "number"],
-];
 
 /** @type {Column<Partition>[]} */
 export const REPLICA_COLUMNS = [
-  ["Leader", (one) => one.leader ?? "none", "number"],
+  ["Leader", (one) => one.leader ?? "none", "number", "leader"],
   ["Replicas", (one) => one.replicas.join(", "), "number"],
   ["ISR", (one) => one.isr.join(", ") || "none", "number"],
   ["Health", partitionBadges, "badges"],
+];
+
+/** @type {Column<Problem>[]} */
+const PROBLEM_COLUMNS = [
+  ["Topic", topicLink],
+  ["Partitions", (one) => `${count(one.affected)} of ${count(one.health.partitions)}`, "number"],
+  ["Out of sync", (one) => one.out_of_sync.map((node) => `Node ${node}`).join(", ") || "none"],
+  ["Health", (one) => healthBadges(one.health), "badges"],
 ];
 
 /** @param {Partition} partition */
@@ -79,7 +91,7 @@ export function healthBadges({ offline, under_min_isr, under_replicated, reassig
   return [
     offline > 0 && badge(`${count(offline)} offline`, "bad"),
     under_min_isr > 0 && badge(`${count(under_min_isr)} under min ISR`, "bad"),
-    under_replicated > 0 && badge(`${count(under_replicated)} under-replicated`, "warning"),
+    under_replicated > offline && badge(`${count(under_replicated)} under-replicated`, "warning"),
     offline + under_min_isr + under_replicated === 0 && badge("healthy", "good"),
     reassigning > 0 && badge(`${count(reassigning)} reassigning`),
   ];
@@ -87,32 +99,50 @@ export function healthBadges({ offline, under_min_isr, under_replicated, reassig
 
 /** @param {Route} route */
 export function clusterView(route) {
-  /** @type {() => Promise<Cluster>} */
-  const load = () => get("console/cluster", { page: route.query.page }, route.signal);
+  const { page, sort } = route.query;
+  const load = async () => {
+    /** @type {Promise<Cluster>} */
+    const overview = get("console/cluster", { page, sort }, route.signal);
+    const [cluster, rates] = await Promise.all([overview, loadRates(route)]);
+    return { ...cluster, rates };
+  };
   const region = live(route, load, (cluster) => [
     summary(cluster),
+    singleReplicas(cluster.single_replica_topics),
     el("h2", {}, "Brokers"),
-    brokers(cluster),
+    brokers(route, cluster),
     cluster.problems.length > 0 && [
-      el("h2", {}, "Partitions with problems"),
-      table("Partitions with problems", cluster.problems, [...NAME_COLUMNS, ...REPLICA_COLUMNS]),
+      el("h2", {}, "Topics with problems"),
+      table("Topics with problems", cluster.problems, PROBLEM_COLUMNS),
       pager(route, cluster.paging),
     ],
+    ratesSection(cluster.rates),
+    busiestSection(cluster.rates),
     note(`Cluster ID ${cluster.cluster}. The counts cover the topics that you may describe.`),
   ]);
   return [heading("Cluster"), region];
 }
 
+/** @param {number | null} topics */
+function singleReplicas(topics) {
+  const query = { internal: "true", sort: "replication_factor" };
+  const named = link(["topics"], plural(topics ?? 0, "topic"), query);
+  const risk = ` ${topics === 1 ? "has" : "have"} a single replica, so a lost disk loses records.`;
+  return Boolean(topics) && el("p", { class: "notice warning" }, named, risk);
+}
+
 /** @param {Cluster} cluster */
-function summary({ brokers: all, controller, topics, health }) {
+function summary({ brokers: all, controller, topics, internal_topics, health }) {
   const up = all.filter(({ state }) => state !== "down" && state !== "not responding").length;
   /** @type {(label: string, key: keyof Health, tone: string) => [string, string, string]} */
   const figure = (label, key, tone) =>
     [label, count(health && health[key]), health?.[key] ? tone : ""];
+  const internal = internal_topics ?? 0;
+  const others = internal > 0 && el("small", {}, ` and ${count(internal)} internal`);
   return facts([
     ["Brokers up", `${up} of ${all.length}`, up < all.length && "bad"],
     controller === null ? ["Controller", "none", "bad"] : ["Controller", `Node ${controller}`],
-    ["Topics", count(topics)],
+    ["Topics", [count(topics && topics - internal), others]],
     figure("Partitions", "partitions", ""),
     figure("Offline", "offline", "bad"),
     figure("Under min ISR", "under_min_isr", "bad"),
@@ -121,71 +151,33 @@ function summary({ brokers: all, controller, topics, health }) {
   ]);
 }
 
-/** @param {Cluster} cluster */
-function brokers({ brokers: all, controller }) {
-  /** @param {Broker} broker */
-  const state = ({ id, state: word }) => [
-    badge(word, word === "up" ? "good" : "bad"),
-    id === controller && badge("controller"),
-  ];
-  /** @param {Broker} broker */
-  const disk = ({ disk_free, disk_bytes }) =>
-    bytes(disk_free) + (disk_bytes === null ? "" : ` of ${bytes(disk_bytes)}`);
-  return table("Brokers", all, [
-    ["Broker", (one) => `Node ${one.id}`],
-    ["State", state, "badges"],
-    ["Address", (one) => [one.address ?? UNKNOWN, one.rack && quiet(` in rack ${one.rack}`)]],
-    ["Leaders", (one) => count(one.leaders), "number"],
-    ["Replicas", (one) => count(one.replicas), "number"],
-    ["Free disk", disk, "number"],
-  ]);
+/**
+ * @param {Broker} broker
+ * @param {number | null} controller
+ */
+export function brokerState({ id, state }, controller) {
+  return [badge(state, state === "up" ? "good" : "bad"), id === controller && badge("controller")];
 }
 
-/** @param {Route} route */
-export function reassignmentsView(route) {
-  const { filter, page } = route.query;
-  /** @type {() => Promise<{reassignments: Reassignment[], paging: Paging}>} */
-  const load = () => get("console/reassignments", { filter, page }, route.signal);
-  /** @type {(one: Partition, except: number[]) => string} */
-  const nodes = (one, except) => one.replicas.filter((node) => !except.includes(node)).join(", ");
-  /** @type {Column<Reassignment>[]} */
+/** @param {{disk_free: Long | null, disk_bytes: Long | null}} disk */
+export function freeSpace({ disk_free, disk_bytes }) {
+  return bytes(disk_free) + (disk_bytes === null ? "" : ` of ${bytes(disk_bytes)}`);
+}
+
+/**
+ * @param {Route} route
+ * @param {Cluster} cluster
+ */
+function brokers(route, { brokers: all, controller }) {
+  /** @type {Column<Broker>[]} */
   const columns = [
-    ...NAME_COLUMNS,
-    ["From", (one) => nodes(one, one.adding), "number"],
-    ["To", (one) => nodes(one, one.removing), "number"],
-    ["Progress", progress, "wide"],
+    ["Broker", (one) => link(["brokers", one.id], `Node ${one.id}`), "word", "id"],
+    ["State", (one) => brokerState(one, controller), "badges"],
+    ["Address", (one) => [one.address ?? UNKNOWN, one.rack && quiet(` in rack ${one.rack}`)]],
+    ["Leaders", (one) => count(one.leaders), "number", "-leaders"],
+    ["Replicas", (one) => count(one.replicas), "number", "-replicas"],
+    ...(all.some((one) => one.rates) ? RATE_COLUMNS : []),
+    ["Free disk", freeSpace, "number", "disk_free"],
   ];
-  const empty = filter ? "No reassignment matches." : "No reassignment is in progress.";
-  const region = live(route, load, ({ reassignments, paging }) => [
-    table("Reassignments", reassignments, columns, empty),
-    pager(route, paging),
-    paging.total > 0 &&
-      note(`${plural(paging.total, "partition")}. Progress compares sizes with the leader's.`),
-  ]);
-  return [heading("Reassignments"), filterForm(route, "Topic"), region];
-}
-
-/** @param {Reassignment} reassignment */
-function progress({ copies, bytes: whole }) {
-  if (copies.length === 0) {
-    return "Removing replicas";
-  }
-  const down = copies.filter(({ up }) => !up);
-  if (down.length > 0) {
-    return down.map(({ node }) => badge(`Waiting for node ${node}, which is down`, "bad"));
-  }
-  return copies.map((copy) => {
-    const share = Math.min(Number(copy.bytes) / Math.max(Number(whole), 1), 1);
-    const label = `Copied to node ${copy.node}`;
-    const bar = el("progress", { value: copy.in_sync ? 1 : share, "aria-label": label });
-    const isKnown = copy.bytes !== null && whole !== null;
-    return el(
-      "div",
-      { class: "row" },
-      el("span", {}, `Node ${copy.node}`),
-      isKnown && bar,
-      quiet(`${bytes(copy.bytes)} of ${bytes(whole)}`),
-      copy.in_sync && badge("in sync", "good"),
-    );
-  });
+  return table("Brokers", all, columns, undefined, route);
 }

@@ -2,12 +2,13 @@
 
 import { get, post } from "./api.js";
 import { lagChart } from "./chart.js";
+import { configList } from "./configs.js";
 import { changeDialog, summary, warning } from "./dialog.js";
 import { button, el, fill } from "./dom.js";
-import { UNKNOWN, count, total } from "./format.js";
+import { UNKNOWN, count, plural, total } from "./format.js";
 import { href } from "./route.js";
 import {
-  badge, facts, filterForm, heading, link, live, missing, note, pager, quiet, table,
+  badge, facts, filterForm, heading, link, live, missing, note, pager, quiet, table, tabs,
 } from "./widgets.js";
 import { resetOffsets } from "./writes.js";
 
@@ -32,6 +33,7 @@ import { resetOffsets } from "./writes.js";
  * @property {Long | null} committed
  * @property {Long | null} end
  * @property {Long | null} lag
+ * @property {Long | null} uncommitted its records, if the group has no offset in it
  * @property {string | null} client
  * @property {Long | null} [in_flight] of a share group
  * @property {Long | null} [redelivering] of a share group
@@ -58,6 +60,7 @@ import { resetOffsets } from "./writes.js";
  * @property {Member[]} members
  * @property {Position[]} partitions
  * @property {string[]} topics
+ * @property {{partitions: number, records: Long}} uncommitted
  * @property {{epoch: number, subtopologies: Subtopology[]} | null} topology
  * @property {Paging} paging
  * @property {boolean} may_reset
@@ -74,23 +77,23 @@ import { resetOffsets } from "./writes.js";
 
 /** @type {Column<Position>[]} */
 const POSITION_COLUMNS = [
-  ["Topic", (one) => link(["topics", one.topic], one.topic)],
-  ["Partition", (one) => one.partition, "number"],
-  ["Committed offset", (one) => one.committed ?? quiet("none"), "number"],
-  ["End offset", (one) => one.end ?? UNKNOWN, "number"],
-  ["Lag", (one) => figure(one, one.lag), "number"],
-  ["Client", (one) => one.client ?? quiet("none")],
+  ["Topic", (one) => link(["topics", one.topic], one.topic), "", "topic"],
+  ["Partition", (one) => one.partition, "number", "partition"],
+  ["Committed offset", (one) => one.committed ?? quiet("none"), "number", "-committed"],
+  ["End offset", (one) => one.end ?? UNKNOWN, "number", "-end"],
+  ["Lag", lag, "number", "-lag"],
+  ["Client", (one) => one.client ?? quiet("none"), "", "client"],
 ];
 
 /** @type {Column<Position>[]} */
 const SHARE_COLUMNS = [
-  ["Topic", (one) => link(["topics", one.topic], one.topic)],
-  ["Partition", (one) => one.partition, "number"],
-  ["Start offset", (one) => one.committed ?? quiet("none"), "number"],
-  ["End offset", (one) => one.end ?? UNKNOWN, "number"],
-  ["Lag", (one) => figure(one, one.lag), "number"],
-  ["In flight", (one) => figure(one, one.in_flight), "number"],
-  ["Redelivering", (one) => figure(one, one.redelivering), "number"],
+  ["Topic", (one) => link(["topics", one.topic], one.topic), "", "topic"],
+  ["Partition", (one) => one.partition, "number", "partition"],
+  ["Start offset", (one) => one.committed ?? quiet("none"), "number", "-committed"],
+  ["End offset", (one) => one.end ?? UNKNOWN, "number", "-end"],
+  ["Lag", lag, "number", "-lag"],
+  ["In flight", (one) => figure(one, one.in_flight), "number", "-in_flight"],
+  ["Redelivering", (one) => figure(one, one.redelivering), "number", "-redelivering"],
   ["Members", (one) => count(one.member_count ?? null), "number"],
 ];
 
@@ -127,6 +130,20 @@ function figure({ committed }, value) {
   return committed === null ? quiet("n/a") : count(value ?? null);
 }
 
+/** @param {Position} position */
+function lag(position) {
+  const isBounded = position.lag === null && position.uncommitted !== null;
+  return isBounded ? `up to ${count(position.uncommitted)}` : count(position.lag);
+}
+
+/** @param {Details} group */
+function uncommitted({ uncommitted: { partitions, records } }) {
+  const text =
+    `The lag leaves out ${plural(partitions, "partition")} without a committed offset, ` +
+    `where up to ${plural(records, "record")} may be waiting.`;
+  return partitions > 0 && el("p", { class: "notice warning" }, text);
+}
+
 /** @param {Total} [sum] */
 function optional(sum) {
   return sum ? total(sum) : quiet("n/a");
@@ -141,7 +158,15 @@ function topicLinks(names) {
 /** @param {Route} route */
 export function groupsView(route) {
   const [, name] = route.path;
-  return name === undefined ? [heading("Groups"), ...groupList(route)] : detail(route, name);
+  if (name === undefined) {
+    return [heading("Groups"), ...groupList(route)];
+  }
+  const actions = el("span", { class: "row buttons" });
+  const content = tabs(route, "Group", [
+    ["", "Overview", () => [detail(route, name, actions)]],
+    ["configs", "Configs", () => configList(route, "console/group-configs", { name })],
+  ]);
+  return [heading(name, actions), ...content];
 }
 
 /** @param {Group} group */
@@ -155,32 +180,33 @@ function isShare(group) {
 }
 
 /**
- * All groups, or those that have offsets in a topic.
+ * All groups, or those that have offsets or assignments in a topic.
  * @param {Route} route
  * @param {string} [topic]
  */
 export function groupList(route, topic = undefined) {
-  const { filter, page } = route.query;
+  const { filter, page, sort } = route.query;
   /** @type {() => Promise<{groups: Group[], paging: Paging}>} */
-  const load = () => get("console/groups", { filter, page, topic }, route.signal);
+  const load = () => get("console/groups", { filter, page, sort, topic }, route.signal);
   /** @type {Column<Group>[]} */
   const columns = [
-    ["Group", (one) => link(["groups", one.name], one.name)],
-    ["State", state, "badges"],
-    ["Members", (one) => count(one.member_count), "number"],
-    [topic ? "Lag in this topic" : "Lag", (one) => total(one.lag), "number"],
-    ["Type", (one) => one.type],
-    ["Coordinator", (one) => `Node ${one.coordinator}`, "number"],
+    ["Group", (one) => link(["groups", one.name], one.name), "", "name"],
+    ["State", state, "badges", "state"],
+    ["Members", (one) => count(one.member_count), "number", "-member_count"],
+    [topic ? "Lag in this topic" : "Lag", (one) => total(one.lag), "number", "-lag"],
+    ["Type", (one) => one.type, "", "type"],
+    ["Coordinator", (one) => `Node ${one.coordinator}`, "number", "coordinator"],
   ];
   /** @type {Column<Group>[]} */
   const withShare = [
     ...columns.slice(0, -2),
-    ["In flight", (one) => optional(one.in_flight), "number"],
-    ["Redelivering", (one) => optional(one.redelivering), "number"],
+    ["In flight", (one) => optional(one.in_flight), "number", "-in_flight"],
+    ["Redelivering", (one) => optional(one.redelivering), "number", "-redelivering"],
     ...columns.slice(-2),
   ];
+  const empty = "No group was found.";
   const region = live(route, load, ({ groups, paging }) => [
-    table("Groups", groups, groups.some(isShare) ? withShare : columns, "No group was found."),
+    table("Groups", groups, groups.some(isShare) ? withShare : columns, empty, route),
     pager(route, paging),
   ]);
   return [filterForm(route, "Name"), region];
@@ -189,9 +215,10 @@ export function groupList(route, topic = undefined) {
 /**
  * @param {Route} route
  * @param {string} name
+ * @param {HTMLElement} actions gets the buttons
  */
-function detail(route, name) {
-  const actions = el("span", { class: "row buttons" });
+function detail(route, name, actions) {
+  const { page, sort } = route.query;
   /** @type {string[]} */
   let topics = [];
   let shares = false;
@@ -200,7 +227,7 @@ function detail(route, name) {
   const load = async () => {
     /** @type {[Group & Details, History]} */
     const [group, history] = await Promise.all([
-      get("console/group", { name, page: route.query.page }, route.signal),
+      get("console/group", { name, page, sort }, route.signal),
       get("console/group-history", { name }, route.signal),
     ]);
     [topics, shares] = [group.topics, isShare(group)];
@@ -209,7 +236,7 @@ function detail(route, name) {
     }
     return { ...group, history };
   };
-  const region = live(route, load, (group) => [
+  return live(route, load, (group) => [
     facts([
       ["State", state(group)],
       ["Lag", total(group.lag)],
@@ -218,12 +245,13 @@ function detail(route, name) {
       ["Type", group.type],
       ["Coordinator", `Node ${group.coordinator}`],
     ]),
+    uncommitted(group),
     el("h2", {}, "Lag over time"),
     lagHistory(group.history),
     el("h2", {}, "Partitions"),
     isShare(group)
-      ? table("Partitions", group.partitions, SHARE_COLUMNS, "No start offset was found.")
-      : table("Partitions", group.partitions, POSITION_COLUMNS, "No committed offset was found."),
+      ? table("Partitions", group.partitions, SHARE_COLUMNS, "No start offset was found.", route)
+      : table("Partitions", group.partitions, POSITION_COLUMNS, "No offset was found.", route),
     pager(route, group.paging),
     group.topology && [
       el("h2", {}, `Topology, epoch ${group.topology.epoch}`),
@@ -232,7 +260,6 @@ function detail(route, name) {
     el("h2", {}, "Members"),
     table("Members", group.members, memberColumns(group.members), "No member was found."),
   ]);
-  return [heading(name, actions), region];
 }
 
 /** @param {string} name */
@@ -278,11 +305,11 @@ function lagHistory({ points, node, interval_s, samples_max, missing: notes }) {
   const coverage =
     `Node ${node} samples the lag every ${interval_s} s now, and less often while nobody looks. ` +
     `It keeps the last ${samples_max} samples until it restarts.`;
-  const hasData = points.some(({ lag }) => lag !== null);
-  const hasGaps = points.some(({ lag }) => lag === null);
+  const hasData = points.some((point) => point.at_least !== null);
+  const isPartial = points.some((point) => point.lag === null);
   return [
     missing(notes),
-    hasData ? lagChart(points) : note("There is no complete sample of this group yet."),
-    note(coverage, hasGaps && " A sample that lacks a partition leaves a gap."),
+    hasData ? lagChart(points) : note("There is no sample of this group yet."),
+    note(coverage, isPartial && " A dashed line lacks a partition, so it is a lower bound."),
   ];
 }

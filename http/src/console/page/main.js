@@ -2,21 +2,26 @@
 
 import { aclsView } from "./acls.js";
 import { get } from "./api.js";
-import { clusterView, reassignmentsView } from "./cluster.js";
+import { brokerView } from "./broker.js";
+import { clusterView } from "./cluster.js";
 import { el, fill, refill } from "./dom.js";
 import { groupsView } from "./groups.js";
 import { quotasView } from "./quotas.js";
+import { reassignmentsView } from "./reassignments.js";
 import { current } from "./route.js";
 import { schemasView } from "./schemas.js";
 import { topicsView } from "./topics.js";
+import { transactionsView } from "./transactions.js";
 import { usersView } from "./users.js";
 import { failure, heading, note, signIn } from "./widgets.js";
 
 /** @type {Map<string, (route: import("./route.js").Route) => import("./dom.js").Child[]>} */
 const VIEWS = new Map([
   ["", clusterView],
+  ["brokers", brokerView],
   ["topics", topicsView],
   ["groups", groupsView],
+  ["transactions", transactionsView],
   ["reassignments", reassignmentsView],
   ["schemas", schemasView],
   ["acls", aclsView],
@@ -38,8 +43,9 @@ function show(session, takesFocus) {
   let content;
   try {
     const { path, query } = current();
+    const section = path[0] === "brokers" ? "" : path[0];
     for (const link of document.querySelectorAll("header nav a")) {
-      link.setAttribute("aria-current", String(link.getAttribute("href") === `#/${path[0]}`));
+      link.setAttribute("aria-current", String(link.getAttribute("href") === `#/${section}`));
     }
     const view = VIEWS.get(path[0] ?? "");
     content = view?.({ path, query, session, signal: leaving.signal });

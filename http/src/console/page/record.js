@@ -8,7 +8,7 @@ import { badge, link, quiet } from "./widgets.js";
 /** @import { Long } from "./api.js" */
 /**
  * @typedef {object} Field
- * @property {"text" | "hex" | "decoded"} format
+ * @property {string} format "decoded", or one of FORMATS
  * @property {string} text
  * @property {number} size
  * @property {boolean} truncated
@@ -27,6 +27,15 @@ import { badge, link, quiet } from "./widgets.js";
  */
 
 /**
+ * The formats that need no schema. Numbers are named as Kafka's serializers are.
+ * @type {[string, string][]}
+ */
+export const FORMATS = [
+  ["text", "Text"], ["hex", "Hex"], ["base64", "Base64"], ["int16", "Short"], ["int32", "Integer"],
+  ["int64", "Long"], ["float", "Float"], ["double", "Double"], ["uuid", "UUID, 16 bytes"],
+];
+
+/**
  * @param {Field | null} part
  * @param {boolean} isWhole
  */
@@ -34,9 +43,10 @@ function content(part, isWhole) {
   if (part === null || part.size === 0) {
     return el("div", { class: "data" }, quiet(part ? "empty" : "null"));
   }
-  const text = isWhole && part.format !== "hex" ? indent(part.text) : part.text;
+  const mayBeJson = part.format === "text" || part.format === "decoded";
+  const text = isWhole && mayBeJson ? indent(part.text) : part.text;
   const remarks = [
-    part.format === "hex" && badge("hex"),
+    !mayBeJson && badge(part.format),
     part.schema !== undefined && link(["schemas"], `schema ${part.schema}`, { id: part.schema }),
     part.truncated && badge(`beginning of ${bytes(part.size)}`, "warning"),
     part.problem !== undefined && quiet(part.problem),
@@ -47,17 +57,19 @@ function content(part, isWhole) {
 /**
  * @param {string} topic
  * @param {KafkaRecord} record
+ * @param {import("./route.js").Query} formats of the key and the value, which its link keeps
  * @param {boolean} isWhole whether it is shown on its own
  */
-export function recordItem(topic, record, isWhole = false) {
+export function recordItem(topic, record, formats, isWhole = false) {
   const { partition, offset, key, value, headers, header_count } = record;
-  const url = href(["topics", topic, "records", partition, offset]);
+  const url = href(["topics", topic, "records", partition, offset], formats);
   /** @type {(label: string, ...body: import("./dom.js").Child[]) => HTMLElement[]} */
   const row = (label, ...body) => [el("dt", {}, label), el("dd", {}, ...body)];
   const pairs = headers.map(([name, data]) =>
     el("div", { class: "pair" }, content(name, false), quiet("="), content(data, false)),
   );
   const hidden = header_count - headers.length;
+  const more = hidden > 0 && quiet(`and ${count(hidden)} more`);
   return el(
     "li",
     { class: isWhole ? "record whole" : "record" },
@@ -73,7 +85,7 @@ export function recordItem(topic, record, isWhole = false) {
       {},
       key && row("Key", content(key, isWhole)),
       row("Value", content(value, isWhole)),
-      pairs.length > 0 && row("Headers", pairs, hidden > 0 && quiet(`and ${count(hidden)} more`)),
+      pairs.length > 0 && row("Headers", el("div", { class: "pairs" }, pairs, more)),
     ),
   );
 }

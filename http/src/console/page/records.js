@@ -2,24 +2,30 @@
 
 import { ApiError, get, pause } from "./api.js";
 import { button, el, fill, refill } from "./dom.js";
+import { downloads } from "./download.js";
 import { count, plural } from "./format.js";
-import { recordItem } from "./record.js";
+import { FORMATS, recordItem } from "./record.js";
 import {
   failure, field, input, link, missing, note, queryForm, quiet, select,
 } from "./widgets.js";
 
 /** @import { Long } from "./api.js" */
+/** @import { KafkaRecord } from "./record.js" */
 /** @import { Query, Route } from "./route.js" */
 /**
  * @typedef {object} Page
- * @property {import("./record.js").KafkaRecord[]} records
+ * @property {KafkaRecord[]} records
  * @property {string} cursor
  * @property {Long} scanned
  * @property {Long} remaining
  * @property {Long} unstable
  * @property {number} undecoded
+ * @property {number} absent
+ * @property {number} incomparable
+ * @property {Example | null} incomparable_example
  * @property {string[]} missing
  */
+/** @typedef {{condition: string, reason: string, partition: number, offset: Long}} Example */
 
 const PAGE_RECORDS = 50;
 /** Requests after which a search waits for the user. Each takes about a second. */
@@ -37,7 +43,8 @@ export function recordsView(route, topic) {
   }
   const [, , , partition, offset] = route.path;
   if (partition !== undefined && offset !== undefined) {
-    return [single(route, topic, partition, offset)];
+    const form = queryForm(route, "Show", formatFields(route));
+    return [form, single(route, topic, partition, offset)];
   }
   const { order, partitions, from, search, filter } = route.query;
   /** @type {[string, string][]} */
@@ -54,10 +61,27 @@ export function recordsView(route, topic) {
     field("Order", select("order", orders, order)),
     field("Partitions", input("partitions", partitions, hints.partitions)),
     field("From", input("from", from, hints.from)),
+    formatFields(route),
+    el("span", { class: "break" }),
     field("Search", input("search", search, hints.search)),
     field("Filter", input("filter", filter, hints.filter)),
   );
   return [form, order === "live" ? tail(route, topic) : browse(route, topic)];
+}
+
+/** @param {Route} route */
+function formats({ query: { key_format, value_format } }) {
+  return { key_format, value_format };
+}
+
+/** @param {Route} route */
+function formatFields({ query }) {
+  /** @type {[string, string][]} */
+  const all = [["", "Automatic"], ["schema", "Schema registry"], ...FORMATS];
+  return [
+    field("Keys as", select("key_format", all, query.key_format)),
+    field("Values as", select("value_format", all, query.value_format)),
+  ];
 }
 
 /**
@@ -66,24 +90,34 @@ export function recordsView(route, topic) {
  * @param {Query} more
  * @returns {Promise<Page>}
  */
-function fetchPage({ query: { order, partitions, from, search, filter }, signal }, topic, more) {
-  const query = { topic, order, partitions, from, search, filter, ...more };
-  return get("console/records", query, signal);
+function fetchPage(route, topic, more) {
+  const { order, partitions, from, search, filter } = route.query;
+  const query = { topic, order, partitions, from, search, filter, ...formats(route), ...more };
+  return get("console/records", query, route.signal);
 }
 
-/**
- * @param {Page} page
- * @param {number} undecoded
- */
-function warnings(page, undecoded) {
-  const notes = [...page.missing];
-  if (page.unstable !== "0") {
-    notes.push(`An open transaction holds back ${plural(page.unstable, "offset")}.`);
-  }
-  if (undecoded > 0) {
-    notes.push(`${plural(undecoded, "record")} could not be decoded, so matches may be missing.`);
-  }
-  return missing(notes);
+/** Returns a function that says what the pages so far may have missed. */
+function warner() {
+  let [undecoded, incomparable, example] = [0, 0, /** @type {Example | null} */ (null)];
+  /** @param {Page} page */
+  return (page) => {
+    const notes = [...page.missing];
+    [undecoded, incomparable] = [undecoded + page.undecoded, incomparable + page.incomparable];
+    example ??= page.incomparable_example;
+    if (page.unstable !== "0") {
+      notes.push(`An open transaction holds back ${plural(page.unstable, "offset")}.`);
+    }
+    if (undecoded > 0) {
+      notes.push(`${plural(undecoded, "record")} could not be decoded, so matches may be missing.`);
+    }
+    if (example) {
+      notes.push(
+        `The filter cannot decide on ${plural(incomparable, "record")}. For ${example.condition} ` +
+          `at offset ${example.offset} of partition ${example.partition}, ${example.reason}.`,
+      );
+    }
+    return missing(notes);
+  };
 }
 
 /**
@@ -94,11 +128,15 @@ function warnings(page, undecoded) {
  */
 function single(route, topic, partitions, from) {
   const region = el("div", { "aria-busy": "true" }, note("Loading…"));
+  const absent = `No committed record was found at ${from}.`;
+  /** @param {KafkaRecord} record */
+  const whole = (record) => recordItem(topic, record, formats(route), true);
   /** @param {Page} page */
   const show = (page) => {
     const record = page.records.find(({ offset }) => offset === from);
-    const item = record && el("ol", { class: "records" }, recordItem(topic, record, true));
-    fill(region, missing(page.missing), item ?? note(`No committed record was found at ${from}.`));
+    const item = record && el("ol", { class: "records" }, whole(record));
+    const content = item ? [downloads(topic, [record], record), item] : note(absent);
+    fill(region, missing(page.missing), content);
   };
   fetchPage(route, topic, { partitions, from, order: "oldest", limit: 1 })
     .then(show, (error) => fill(region, failure(error, route.session)))
@@ -117,23 +155,29 @@ function browse(route, topic) {
   const [status, links] = [el("span", { role: "status" }), el("nav", { class: "row" })];
   const bar = el("progress", { "aria-label": "Offsets searched", hidden: !isSearch });
   const action = button("Stop", () => (isRunning ? (requestsLeft = 0) : run()), { hidden: true });
-  const progress = el("div", { class: "row" }, bar, status, action);
+  /** @type {KafkaRecord[]} */
+  const shown = [];
+  const [saving, warnings] = [downloads(topic, shown), warner()];
+  saving.hidden = true;
+  const progress = el("div", { class: "row" }, bar, status, action, saving);
   const region = el("div", {}, problems, progress, list, links);
   let { cursor } = route.query;
-  let [isRunning, requestsLeft, scanned, undecoded] = [false, 0, 0n, 0];
+  let [isRunning, requestsLeft, scanned, absent] = [false, 0, 0n, 0];
 
   /** @param {Page} page */
   function add(page) {
     [cursor, scanned] = [page.cursor, scanned + BigInt(page.scanned)];
-    undecoded += page.undecoded;
-    list.append(...page.records.map((record) => recordItem(topic, record)));
+    absent += page.absent;
+    saving.hidden = shown.push(...page.records) === 0;
+    list.append(...page.records.map((record) => recordItem(topic, record, formats(route))));
     const [found, all] = [list.childElementCount, scanned + BigInt(page.remaining)];
     const hasMore = page.remaining !== "0";
     bar.value = all > 0n ? Number(scanned) / Number(all) : 1;
     const searched = `Searched ${count(scanned)} of ${plural(all, "offset")}: ${found} found`;
     const rest = hasMore ? `${plural(page.remaining, "offset")} left` : "no more";
-    fill(status, quiet(isSearch ? searched : `${plural(found, "record")}, ${rest}`));
-    fill(problems, warnings(page, undecoded));
+    const hint = !found && absent > 0 && `; no such field in ${plural(absent, "record")}`;
+    fill(status, quiet(isSearch ? [searched, hint] : `${plural(found, "record")}, ${rest}`));
+    fill(problems, warnings(page));
     refill(
       links,
       route.query.cursor && link(route.path, "First page", { ...route.query, cursor: null }),
@@ -173,7 +217,11 @@ function browse(route, topic) {
  */
 function tail(route, topic) {
   const [problems, list, status] = [el("div"), el("ol", { class: "records" }), quiet("Starting…")];
-  let [isPaused, received, undecoded] = [false, 0, 0];
+  /** @type {KafkaRecord[]} */
+  const shown = [];
+  const [saving, warnings] = [downloads(topic, shown), warner()];
+  saving.hidden = true;
+  let [isPaused, received] = [false, 0];
   /** @type {string | undefined} */
   let cursor;
   const toggle = button("Pause", () => {
@@ -196,8 +244,10 @@ function tail(route, topic) {
       return false;
     }
     [cursor, received] = [page.cursor, received + page.records.length];
-    undecoded += page.undecoded;
-    list.prepend(...page.records.map((record) => recordItem(topic, record)).reverse());
+    shown.splice(0, shown.push(...page.records) - TAIL_RECORDS_MAX);
+    saving.hidden = shown.length === 0;
+    const items = page.records.map((record) => recordItem(topic, record, formats(route)));
+    list.prepend(...items.reverse());
     [...list.children].slice(TAIL_RECORDS_MAX).forEach((old) => old.remove());
     const isBehind = page.remaining !== "0";
     fill(
@@ -206,7 +256,7 @@ function tail(route, topic) {
       received > TAIL_RECORDS_MAX && `, the last ${TAIL_RECORDS_MAX} shown`,
       isBehind && `, ${plural(page.remaining, "offset")} behind`,
     );
-    report(warnings(page, undecoded));
+    report(warnings(page));
     return isBehind;
   }
   (async () => {
@@ -215,5 +265,5 @@ function tail(route, topic) {
       await pause(isBehind ? TAIL_INTERVAL_MS / 10 : TAIL_INTERVAL_MS, route.signal);
     }
   })();
-  return el("div", {}, problems, el("div", { class: "row" }, toggle, status), list);
+  return el("div", {}, problems, el("div", { class: "row" }, toggle, status, saving), list);
 }

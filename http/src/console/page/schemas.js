@@ -1,11 +1,12 @@
 // Subjects and their versions, from the registry's own routes.
 
 import { get } from "./api.js";
+import { differences } from "./diff.js";
 import { button, el, refill } from "./dom.js";
 import { count, indent } from "./format.js";
-import { href } from "./route.js";
+import { go, href } from "./route.js";
 import { deleteVersions, registerSchema, setCompatibility } from "./subjects.js";
-import { facts, filterForm, heading, link, live, pager, table } from "./widgets.js";
+import { facts, filterForm, heading, link, live, note, pager, select, table } from "./widgets.js";
 
 /** @import { Route } from "./route.js" */
 /** @typedef {{subject: string, version: number}} Version */
@@ -87,10 +88,14 @@ function detail(route, subject, version) {
     const path = `subjects/${name}/versions/${schema.version}/referencedby`;
     /** @type {number[]} */
     const referrers = await get(path, {}, route.signal);
-    return { versions, schema, config, referrers };
+    const wanted = versions.find((one) => String(one) === route.query.compare);
+    const other = wanted ?? versions.filter((one) => one < schema.version).at(-1);
+    /** @type {Schema | null} */
+    const base = other ? await get(`subjects/${name}/versions/${other}`, {}, route.signal) : null;
+    return { versions, schema, base, config, referrers };
   };
   const [actions, danger] = [el("span", { class: "row buttons" }), { class: "danger" }];
-  const region = live(route, load, ({ versions, schema, config, referrers }) => {
+  const region = live(route, load, ({ versions, schema, base, config, referrers }) => {
     refill(
       actions,
       route.session.admin && [
@@ -113,11 +118,45 @@ function detail(route, subject, version) {
         ["Type", schema.schemaType ?? "AVRO"],
         ["Compatibility", config.compatibilityLevel],
       ]),
+      base && changes(route, versions, base, schema),
       ...contents(schema),
       links.length > 0 && [el("h2", {}, "Referenced by"), el("p", { class: "row" }, links)],
     ];
   });
   return [heading(subject, actions), region];
+}
+
+/**
+ * Everything that makes a version differ from another, as text.
+ * @param {Schema} version
+ */
+function comparable({ schemaType = "AVRO", schema, references = [], metadata, ruleSet }) {
+  const parts = [
+    `Type: ${schemaType}`,
+    indent(schema).trimEnd(),
+    ...references.map((one) => `Reference ${one.name}: ${one.subject}, version ${one.version}`),
+    metadata && `Metadata: ${indent(JSON.stringify(metadata))}`,
+    ruleSet && `Rules: ${indent(JSON.stringify(ruleSet))}`,
+  ];
+  return parts.filter(Boolean).join("\n");
+}
+
+/**
+ * @param {Route} route
+ * @param {number[]} versions
+ * @param {Schema} base
+ * @param {Schema} schema
+ */
+function changes(route, versions, base, schema) {
+  /** @type {[string, string][]} */
+  const options = versions.map((one) => [String(one), `version ${one}`]);
+  const choice = select("compare", options, String(base.version));
+  choice.setAttribute("aria-label", "Compare with");
+  choice.addEventListener("change", () => go(href(route.path, { compare: choice.value })));
+  return [
+    el("h2", {}, "Changes from ", choice),
+    differences(comparable(base), comparable(schema)) ?? note("There are none."),
+  ];
 }
 
 /**

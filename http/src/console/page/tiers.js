@@ -75,6 +75,6 @@ export function tiersSection(partitions) {
   return [
     el("h2", {}, "Tiers"),
     table("Tiers", partitions, columns),
-    note("The sizes above count only the local disk."),
+    note("Records that are in both tiers count towards both sizes."),
   ];
 }

@@ -1,14 +1,17 @@
 // The dialogs that configure, grow, trim and delete a topic.
 
 import { get, post } from "./api.js";
+import { configValue, description } from "./configs.js";
 import { changeDialog, preview, summary, warning } from "./dialog.js";
-import { el } from "./dom.js";
+import { fill } from "./dom.js";
 import { bytes, count, plural, total } from "./format.js";
 import { href } from "./route.js";
-import { field, input, note, quiet, select } from "./widgets.js";
+import { meaning, toNumber } from "./units.js";
+import { field, input, note, select } from "./widgets.js";
 
 /** @import { Long, Paging } from "./api.js" */
-/** @import { Config, Topic } from "./topics.js" */
+/** @import { Config } from "./configs.js" */
+/** @import { Topic } from "./topics.js" */
 /** @typedef {{partition: number, old: Long, new: Long, deleted: Long, left: Long}} Cut */
 
 /** Configs that decide which records are kept. */
@@ -22,18 +25,24 @@ export function editConfig(name, config) {
   const text = input("value", config.value ?? "");
   const source = select("source", [["topic", "This topic"], ["default", "The default"]]);
   source.addEventListener("change", () => (text.disabled = source.value === "default"));
-  const fields = [field(config.name, text), config.source === "topic" && field("Source", source)];
+  const hint = note();
+  const explain = () => fill(hint, meaning(config.name, toNumber(config.name, text.value)));
+  text.addEventListener("input", explain);
+  const fields = [
+    description(config),
+    field(config.name, text),
+    explain(),
+    config.source === "topic" && field("Source", source),
+  ];
   changeDialog("Change config", fields, async (value) => {
-    const next = value("source") === "default" ? null : value("value");
+    const next = value("source") === "default" ? null : toNumber(config.name, value("value"));
     const change = { name, configs: [[config.name, next]] };
     await post("console/topic-configs", { ...change, validate_only: true });
-    /** @param {string | null} one */
-    const show = (one) => (one ? el("code", {}, one) : quiet("none"));
     const rows = summary([
       ["Topic", name],
       ["Config", config.name],
-      ["Old value", show(config.value)],
-      ["New value", next === null ? "the default" : show(next)],
+      ["Old value", configValue(config.name, config.value)],
+      ["New value", next === null ? "the default" : configValue(config.name, next)],
     ]);
     const destroys = RETENTION.test(config.name);
     const risk = destroys && warning("Records that the new value does not keep will be deleted.");
@@ -104,13 +113,14 @@ export function deleteTopic(name) {
       get("console/topic", { name }),
       get("console/groups", { topic: name }),
     ]);
+    const tiered = `, and ${total(topic.remote_bytes, bytes)} in the object store`;
     const readers = { value: String(groups.paging.total), unknown: groups.missing.length };
     const rows = summary([
       ["Topic", name],
       ["Partitions", count(topic.health.partitions)],
       ["Records", total(topic.records)],
-      ["Size", total(topic.bytes, bytes)],
-      ["Groups with offsets", total(readers)],
+      ["Size", [total(topic.bytes, bytes), Number(topic.remote_bytes.value) > 0 && tiered]],
+      ["Groups that read it", total(readers)],
     ]);
     const apply = async () => {
       await post("console/delete-topic", { name, id: topic.id });

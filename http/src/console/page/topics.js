@@ -2,15 +2,17 @@
 
 import { get } from "./api.js";
 import { REPLICA_COLUMNS, healthBadges } from "./cluster.js";
+import { configList } from "./configs.js";
 import { button, el, fill } from "./dom.js";
-import { UNKNOWN, bytes, count, total } from "./format.js";
+import { UNKNOWN, bytes, count, plural, total } from "./format.js";
 import { groupList } from "./groups.js";
+import { RATE_COLUMNS, loadRates, ratesSection } from "./rates.js";
 import { recordsView } from "./records.js";
-import { href } from "./route.js";
 import { tiersSection } from "./tiers.js";
 import { addPartitions, deleteRecords, deleteTopic, editConfig } from "./topic-admin.js";
+import { topicTransactions } from "./transactions.js";
 import {
-  actionColumn, badge, facts, filterForm, heading, input, link, live, note, pager, quiet, table,
+  facts, filterForm, heading, link, live, note, pager, table, tabs, toggle, topicLink,
 } from "./widgets.js";
 import { createTopic, produce } from "./writes.js";
 
@@ -26,35 +28,28 @@ import { createTopic, produce } from "./writes.js";
  * @property {number | null} replication_factor
  * @property {Health} health
  * @property {Total} records
- * @property {Total} bytes
+ * @property {Total} bytes on the leaders' disks
+ * @property {Total} remote_bytes in the object store
+ * @property {import("./rates.js").Rates | null} rates only in the list
  */
-/** @typedef {Partition & {start: Long | null, end: Long | null, bytes: Long | null}} Log */
-/** @typedef {{name: string, value: string | null, source: string}} Config */
+/** @typedef {Partition & Record<"start" | "end" | "bytes" | "remote_bytes", Long | null>} Log */
 
 /** @type {[string, string, (route: Route, name: string) => import("./dom.js").Child[]][]} */
 const TABS = [
   ["", "Partitions", partitions],
   ["records", "Records", recordsView],
   ["groups", "Groups", (route, name) => groupList(route, name)],
+  ["transactions", "Transactions", topicTransactions],
   ["configs", "Configs", configs],
 ];
 
 /** @param {Route} route */
 export function topicsView(route) {
-  const [, name, tab = ""] = route.path;
+  const [, name] = route.path;
   if (name === undefined) {
     return list(route);
   }
-  const tabs = TABS.map(([key, label]) => {
-    const path = key ? ["topics", name, key] : ["topics", name];
-    return el("a", { href: href(path), "aria-current": String(key === tab) }, label);
-  });
-  const content = TABS.find(([key]) => key === tab)?.[2](route, name);
-  return [
-    heading(name, actions(route, name)),
-    el("nav", { class: "tabs", "aria-label": "Topic" }, tabs),
-    ...(content ?? [note("A topic has no such tab.")]),
-  ];
+  return [heading(name, actions(route, name)), ...tabs(route, "Topic", TABS)];
 }
 
 /**
@@ -83,30 +78,45 @@ function actions({ session, signal }, name) {
   return slot;
 }
 
-/** @param {Route} route */
-function list(route) {
-  const { filter, page, internal } = route.query;
-  /** @type {() => Promise<{topics: Topic[], paging: Paging}>} */
-  const load = () => get("console/topics", { filter, page, internal }, route.signal);
-  /** @type {Column<Topic>[]} */
-  const columns = [
-    ["Topic", (one) => [link(["topics", one.name], one.name), one.internal && quiet(" internal")]],
-    ["Partitions", (one) => count(one.health.partitions), "number"],
-    ["Replicas", (one) => count(one.replication_factor), "number"],
-    ["Records", (one) => total(one.records), "number"],
-    ["Size", (one) => total(one.bytes, bytes), "number"],
+/** @param {Topic} topic */
+function hasRemoteData(topic) {
+  return Number(topic.remote_bytes.value) > 0;
+}
+
+/**
+ * @param {Topic[]} topics
+ * @returns {Column<Topic>[]}
+ */
+function listColumns(topics) {
+  const isTiered = topics.some(hasRemoteData);
+  /** @type {Column<Topic>} */
+  const store = ["Tiered size", (one) => total(one.remote_bytes, bytes), "number", "-remote_bytes"];
+  return [
+    ["Topic", ({ name, internal }) => topicLink({ topic: name, internal }), "", "name"],
+    ["Partitions", (one) => count(one.health.partitions), "number", "-health.partitions"],
+    ["Replicas", (one) => count(one.replication_factor), "number", "replication_factor"],
+    ["Records", (one) => total(one.records), "number", "-records"],
+    [isTiered ? "Local size" : "Size", (one) => total(one.bytes, bytes), "number", "-bytes"],
+    ...(isTiered ? [store] : []),
+    ...(topics.some((one) => one.rates) ? RATE_COLUMNS : []),
     ["Health", (one) => healthBadges(one.health), "badges"],
   ];
-  const toggle = input("internal", "true", { type: "checkbox", checked: internal === "true" });
-  toggle.addEventListener("change", () => toggle.form?.requestSubmit());
+}
+
+/** @param {Route} route */
+function list(route) {
+  const { filter, page, sort, internal } = route.query;
+  /** @type {() => Promise<{topics: Topic[], paging: Paging, hidden: number}>} */
+  const load = () => get("console/topics", { filter, page, sort, internal }, route.signal);
   const { writes, guest } = route.session;
   const empty = filter ? "No topic matches." : "There is no topic that you may describe.";
   return [
     heading("Topics", writes && !guest && button("Create topic", createTopic)),
-    filterForm(route, "Name", el("label", { class: "check" }, toggle, "Internal topics")),
-    live(route, load, ({ topics, paging }) => [
-      table("Topics", topics, columns, empty),
+    filterForm(route, "Name", toggle(route, "internal", "Internal topics")),
+    live(route, load, ({ topics, paging, hidden }) => [
+      table("Topics", topics, listColumns(topics), empty, route),
       pager(route, paging),
+      hidden > 0 && note(`Not shown: ${plural(hidden, "internal topic")}.`),
     ]),
   ];
 }
@@ -116,34 +126,53 @@ function list(route) {
  * @param {string} name
  */
 function partitions(route, name) {
-  /** @type {() => Promise<Topic & {partitions: Log[], paging: Paging}>} */
-  const load = () => get("console/topic", { name, page: route.query.page }, route.signal);
+  const { page, sort } = route.query;
+  const load = async () => {
+    /** @type {Promise<Topic & {partitions: Log[], paging: Paging}>} */
+    const detail = get("console/topic", { name, page, sort }, route.signal);
+    const [topic, history] = await Promise.all([detail, loadRates(route, { topic: name })]);
+    return { ...topic, history };
+  };
   /** @param {Log} log */
   const index = ({ partition }) =>
     route.session.messages
       ? link(["topics", name, "records"], partition, { partitions: partition })
       : partition;
-  /** @type {Column<Log>[]} */
-  const columns = [
-    ["Partition", index, "index"],
-    ["Start offset", (one) => one.start ?? UNKNOWN, "number"],
-    ["End offset", (one) => one.end ?? UNKNOWN, "number"],
-    ["Size", (one) => bytes(one.bytes), "number"],
-    ...REPLICA_COLUMNS,
-  ];
-  const region = live(route, load, (topic) => [
-    facts([
-      ["Partitions", count(topic.health.partitions)],
-      ["Replication factor", count(topic.replication_factor)],
-      ["Records", total(topic.records)],
-      ["Size of one replica", total(topic.bytes, bytes)],
-      ["Health", el("span", { class: "badges" }, healthBadges(topic.health))],
-    ]),
-    table("Partitions", topic.partitions, columns),
-    ...tiersSection(topic.partitions),
-    pager(route, topic.paging),
-    note("Records are counted by offsets, including transaction markers and compacted records."),
-  ]);
+  /** @type {Column<Log>} */
+  const remote = ["Tiered size", (one) => bytes(one.remote_bytes), "number", "-remote_bytes"];
+  const region = live(route, load, (topic) => {
+    const tiers = tiersSection(topic.partitions);
+    const isTiered = tiers.length > 0 || hasRemoteData(topic);
+    /** @type {Column<Log>[]} */
+    const columns = [
+      ["Partition", index, "index", "partition"],
+      ["Start offset", (one) => one.start ?? UNKNOWN, "number", "-start"],
+      ["End offset", (one) => one.end ?? UNKNOWN, "number", "-end"],
+      [isTiered ? "Local size" : "Size", (one) => bytes(one.bytes), "number", "-bytes"],
+      ...(isTiered ? [remote] : []),
+      ...REPLICA_COLUMNS,
+    ];
+    /** @type {[string, string][]} */
+    const sizes = [
+      [isTiered ? "Local size of one replica" : "Size of one replica", total(topic.bytes, bytes)],
+      ["Tiered size", total(topic.remote_bytes, bytes)],
+    ];
+    return [
+      facts([
+        ["Partitions", count(topic.health.partitions)],
+        ["Replication factor", count(topic.replication_factor)],
+        ["Records", total(topic.records)],
+        ...sizes.slice(0, isTiered ? 2 : 1),
+        ["Health", el("span", { class: "badges" }, healthBadges(topic.health))],
+      ]),
+      ratesSection(topic.history),
+      el("h2", {}, "Partitions"),
+      table("Partitions", topic.partitions, columns, undefined, route),
+      ...tiers,
+      pager(route, topic.paging),
+      note("Records are counted by offsets, including transaction markers and compacted records."),
+    ];
+  });
   return [region];
 }
 
@@ -152,19 +181,5 @@ function partitions(route, name) {
  * @param {string} name
  */
 function configs(route, name) {
-  /** @type {() => Promise<{configs: Config[], may_edit: boolean}>} */
-  const load = () => get("console/topic-configs", { name }, route.signal);
-  /** @type {Column<Config>[]} */
-  const columns = [
-    ["Config", (one) => one.name],
-    ["Value", (one) => (one.value ? el("code", {}, one.value) : quiet("none")), "value"],
-    ["Source", (one) => (one.source === "default" ? quiet(one.source) : badge(one.source))],
-  ];
-  /** @param {Config} one */
-  const edit = (one) =>
-    button("Edit", () => editConfig(name, one), { "aria-label": `Edit ${one.name}` });
-  const region = live(route, load, (all) => [
-    table("Configs", all.configs, [...columns, ...actionColumn(all.may_edit, edit)]),
-  ]);
-  return [region];
+  return configList(route, "console/topic-configs", { name }, (one) => editConfig(name, one));
 }

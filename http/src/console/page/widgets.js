@@ -9,8 +9,9 @@ import { go, href } from "./route.js";
 /** @typedef {import("./route.js").Route} Route */
 /**
  * A heading, the cell of a row, and the cell's class: "number" for one that must not be broken.
+ * Last comes the order that a click on the heading selects first, such as "-bytes".
  * @template T
- * @typedef {[string, (row: T) => Child, string?]} Column
+ * @typedef {[string, (row: T) => Child, string?, string?]} Column
  */
 
 const REFRESH_MS = 5000;
@@ -72,18 +73,76 @@ export function facts(all) {
  * @param {T[]} rows
  * @param {Column<T>[]} columns
  * @param {string} empty what is said without rows
+ * @param {Route} [route] makes it sortable; the server sorts by the query's `sort`
  */
-export function table(name, rows, columns, empty = "There are none.") {
+export function table(name, rows, columns, empty = "There are none.", route = undefined) {
   if (rows.length === 0) {
     return note(empty);
   }
-  const head = columns.map(([label, , kind]) => el("th", { scope: "col", class: kind }, label));
+  const head = columns.map((column) => columnHeading(column, route));
   /** @param {T} row */
   const cells = (row) =>
     columns.map(([label, cell, kind]) => el("td", { class: kind, "data-label": label }, cell(row)));
   const body = rows.map((row) => el("tr", {}, cells(row)));
   const parts = [el("thead", {}, el("tr", {}, head)), el("tbody", {}, body)];
   return el("table", { "aria-label": name }, parts);
+}
+
+/**
+ * @template T
+ * @param {Column<T>} column
+ * @param {Route} [route]
+ */
+function columnHeading([label, , kind, first], route) {
+  if (route === undefined || first === undefined) {
+    return el("th", { scope: "col", class: kind }, label);
+  }
+  const second = first.startsWith("-") ? first.slice(1) : `-${first}`;
+  const { sort } = route.query;
+  const direction = sort?.startsWith("-") ? "descending" : "ascending";
+  const next = sort === first ? second : first;
+  const url = href(route.path, { ...route.query, page: null, sort: next });
+  return el(
+    "th",
+    { scope: "col", class: kind, "aria-sort": (sort === first || sort === second) && direction },
+    el("a", { href: url, "aria-label": `Sort by ${label}` }, label),
+  );
+}
+
+/**
+ * The tabs of a view, and the content of the current one.
+ * @param {Route} route whose path has the kind, the name and the tab
+ * @param {string} kind
+ * @param {[string, string, (route: Route, name: string) => Child[]][]} all path, label and content
+ */
+export function tabs(route, kind, all) {
+  const [root = "", name = "", tab = ""] = route.path;
+  const links = all.map(([key, label]) => {
+    const path = key ? [root, name, key] : [root, name];
+    return el("a", { href: href(path), "aria-current": String(key === tab) }, label);
+  });
+  const content = all.find(([key]) => key === tab)?.[2](route, name);
+  return [
+    el("nav", { class: "tabs", "aria-label": kind }, links),
+    ...(content ?? [note(`A ${kind.toLowerCase()} has no such tab.`)]),
+  ];
+}
+
+/**
+ * A checkbox of a query form, which submits it.
+ * @param {Route} route
+ * @param {string} name
+ * @param {string} label
+ */
+export function toggle({ query }, name, label) {
+  const box = input(name, "true", { type: "checkbox", checked: query[name] === "true" });
+  box.addEventListener("change", () => box.form?.requestSubmit());
+  return el("label", { class: "check" }, box, label);
+}
+
+/** @param {{topic: string, internal: boolean}} row */
+export function topicLink({ topic, internal }) {
+  return [link(["topics", topic], topic), internal && quiet(" internal")];
 }
 
 /**
@@ -173,7 +232,8 @@ export function queryForm(route, action, ...fields) {
  */
 export function filterForm(route, label, ...more) {
   const filter = field(label, input("filter", route.query.filter, { type: "search" }));
-  return queryForm(route, "Filter", filter, ...more);
+  const sort = input("sort", route.query.sort, { type: "hidden" });
+  return queryForm(route, "Filter", filter, sort, ...more);
 }
 
 /**

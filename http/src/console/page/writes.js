@@ -1,9 +1,12 @@
 // The changes that --http-writes enables.
 
 import { get, post } from "./api.js";
-import { changeDialog, preview, summary } from "./dialog.js";
+import { configValue } from "./configs.js";
+import { changeDialog, preview, summary, warning } from "./dialog.js";
 import { el } from "./dom.js";
 import { count, plural } from "./format.js";
+import { FORMATS } from "./record.js";
+import { toNumber } from "./units.js";
 import { field, input, link, note, quiet, select, textarea } from "./widgets.js";
 
 /** @import { Long, Session } from "./api.js" */
@@ -57,21 +60,24 @@ export function createTopic() {
       name: value("name"),
       partitions: optionalNumber(value("partitions")),
       replication_factor: optionalNumber(value("replicas")),
-      configs: pairs(value("configs")),
+      configs: pairs(value("configs")).map(([name, text]) => [name, toNumber(name, text)]),
     };
-    /** @type {{partitions: number | null}} */
+    /** @type {Record<"partitions" | "replication_factor", number | null> & {warning?: string}} */
     const checked = await post("console/topics", { ...topic, validate_only: true });
+    const configs = topic.configs.map(([name = "", text = ""]) =>
+      el("div", {}, `${name}: `, configValue(name, text)),
+    );
     const rows = summary([
       ["Name", topic.name],
-      ["Partitions", count(checked.partitions)],
-      ["Replication factor", topic.replication_factor ?? "the broker's default"],
-      ["Configs", showPairs(topic.configs)],
+      ["Partitions", checked.partitions ?? "the broker's default"],
+      ["Replication factor", checked.replication_factor ?? "the broker's default"],
+      ["Configs", configs.length > 0 ? configs : quiet("none")],
     ]);
     const apply = async () => {
       await post("console/topics", topic);
       return ["Created the topic ", link(["topics", topic.name], topic.name), "."];
     };
-    return { summary: [rows], apply };
+    return { summary: [rows, checked.warning && warning(checked.warning)], apply };
   });
 }
 
@@ -83,7 +89,7 @@ export function createTopic() {
  */
 function dataFields(label, nothing, rows) {
   /** @type {[string, string][]} */
-  const formats = [["text", "Text"], ["hex", "Hex"], ["schema", "JSON, encoded with a schema"]];
+  const formats = [...FORMATS, ["schema", "JSON, encoded with a schema"]];
   const initial = label === "Key" ? "null" : "text";
   const format = select(`${label} format`, [...formats, ["null", nothing]], initial);
   const id = integer(`${label} schema`, "", 1);

@@ -1,21 +1,39 @@
 //! Keys, values and headers: searched, decoded through the registry, and shortened.
 
+use super::compare::{Operand, Verdict};
 use super::filter::{Condition, Source};
+use crate::console::format::Format;
 use crate::console::listing::long;
 use crate::error::ApiError;
 use crate::registry::Session;
+use crate::registry::converter::{HEADER_BYTES, Schema};
+use crate::registry::values::{Style, to_hex};
 use regex::bytes::{Regex, RegexBuilder};
 use serde_json::{Value, json};
 use sordini_wire::batch::RecordView;
 use std::collections::BTreeMap;
-use std::fmt::Write;
 
 /// The most headers that are shown of a record.
 const HEADERS_MAX: usize = 100;
 /// The largest key or value that is decoded.
 const DECODED_BYTES_MAX: usize = 4 << 20;
-/// The magic byte and the schema ID of Confluent's wire format.
-const FRAME_BYTES: usize = 5;
+
+/// The formats of the key and the value. Without one, the bytes decide.
+pub type Formats = [Option<Format>; 2];
+
+/// The verdict on a record so far, and the index of the condition that gave it.
+#[derive(Clone, Copy)]
+struct Outcome(Verdict, usize);
+
+impl Outcome {
+    const MATCH: Outcome = Outcome(Verdict::Yes, 0);
+
+    /// All conditions must hold, so the least verdict counts.
+    fn and(self, index: usize, test: impl FnOnce() -> Option<Verdict>) -> Outcome {
+        let next = if self.0.excludes() { None } else { test() };
+        next.filter(|next| *next < self.0).map_or(self, |next| Outcome(next, index))
+    }
+}
 
 /// A key, a value or a part of a header, or its beginning.
 struct Field {
@@ -31,8 +49,8 @@ pub struct Entry {
     pub timestamp: i64,
     /// Whether its raw bytes match the search.
     is_match: bool,
-    /// Whether it fails a condition that needs no decoding.
-    is_excluded: bool,
+    /// Of the conditions that need no schema.
+    outcome: Outcome,
     key: Option<Field>,
     value: Option<Field>,
     headers: Vec<(Field, Option<Field>)>,
@@ -52,6 +70,7 @@ impl Entry {
 pub struct Sieve {
     search: Option<Regex>,
     conditions: Vec<Condition>,
+    formats: Formats,
     shown_bytes: usize,
     decoded_bytes: usize,
 }
@@ -61,6 +80,7 @@ impl Sieve {
     pub fn new(
         search: &str,
         conditions: Vec<Condition>,
+        formats: Formats,
         shown_bytes: usize,
         decoded_bytes: usize,
     ) -> Sieve {
@@ -71,6 +91,7 @@ impl Sieve {
         Sieve {
             search,
             conditions,
+            formats,
             shown_bytes,
             decoded_bytes: decoded_bytes.min(DECODED_BYTES_MAX),
         }
@@ -80,35 +101,56 @@ impl Sieve {
         self.search.as_ref().is_none_or(|search| search.is_match(bytes))
     }
 
-    /// Whether a record passes the conditions on its headers and on fields without a schema.
-    fn admits(&self, record: &RecordView<'_>) -> bool {
-        self.conditions.iter().all(|condition| {
-            let bytes = match &condition.source {
-                Source::Key => record.key,
-                Source::Value => record.value,
+    /// Tests the conditions on headers and on fields without a schema.
+    fn test(&self, record: &RecordView<'_>) -> Outcome {
+        let test = |condition: &Condition| {
+            let (bytes, format) = match &condition.source {
+                Source::Key => (record.key, self.formats[0]),
+                Source::Value => (record.value, self.formats[1]),
                 Source::Header(name) => {
-                    let mut named = record.headers().filter(|(key, _)| *key == name.as_bytes());
-                    return named.any(|(_, value)| condition.holds_for_bytes(value));
+                    let named = record.headers().filter(|(key, _)| *key == name.as_bytes());
+                    let verdicts = named.map(|(_, value)| condition.test_bytes(value));
+                    return Some(verdicts.max().unwrap_or(Verdict::Absent));
                 }
             };
-            bytes.and_then(schema_id).is_some() || condition.holds_for_bytes(bytes)
-        })
+            let Some(bytes) = bytes else { return Some(condition.test_bytes(None)) };
+            if schema_id(bytes, format).is_some() {
+                return None;
+            }
+            let Some(format) = format else { return Some(condition.test_bytes(Some(bytes))) };
+            Some(match format.show(bytes) {
+                Ok(text) if format == Format::Text => condition.test_bytes(Some(text.as_bytes())),
+                Ok(text) if format.is_number() => condition.test_whole(Operand::Number(&text)),
+                Ok(text) => condition.test_whole(Operand::Text(&text)),
+                Err(_) => Verdict::Incomparable("the data does not have the chosen format"),
+            })
+        };
+        let conditions = self.conditions.iter().enumerate();
+        conditions.fold(Outcome::MATCH, |outcome, (at, one)| outcome.and(at, || test(one)))
     }
 
     /// Searches all of a record, and copies what may be needed to show it.
     pub fn keep(&self, record: &RecordView<'_>) -> Entry {
-        let fields = || record.key.into_iter().chain(record.value);
-        let headers = record.headers().flat_map(|(key, value)| value.into_iter().chain([key]));
-        let is_match = self.search.is_none() || fields().chain(headers).any(|b| self.matches(b));
-        let is_excluded = !self.admits(record);
-        let is_needed =
-            !is_excluded && (is_match || fields().any(|bytes| schema_id(bytes).is_some()));
+        let parts = [record.key, record.value].into_iter().zip(self.formats);
+        let fields = || parts.clone().filter_map(|(bytes, format)| Some((bytes?, format)));
+        let is_in_field = |(bytes, format): (&[u8], Option<Format>)| {
+            let shown = || format.and_then(|format| format.show(bytes).ok());
+            self.matches(bytes) || shown().is_some_and(|text| self.matches(text.as_bytes()))
+        };
+        let mut headers = record.headers().flat_map(|(key, value)| value.into_iter().chain([key]));
+        let is_match = self.search.is_none()
+            || fields().any(is_in_field)
+            || headers.any(|bytes| self.matches(bytes));
+        let outcome = self.test(record);
+        let has_schema = || fields().any(|(bytes, format)| schema_id(bytes, format).is_some());
+        let is_needed = !outcome.0.excludes() && (is_match || has_schema());
         let cut = |bytes: &[u8], max: usize| Field {
             kept: bytes[..bytes.len().min(max)].to_vec(),
             size: bytes.len(),
         };
-        let field = |bytes: &[u8]| {
-            let is_decoded = schema_id(bytes).is_some() && bytes.len() <= self.decoded_bytes;
+        let field = |bytes: &[u8], format| {
+            let is_decoded =
+                schema_id(bytes, format).is_some() && bytes.len() <= self.decoded_bytes;
             cut(bytes, if is_decoded { bytes.len() } else { self.shown_bytes })
         };
         let count = (record.headers_count as usize).min(HEADERS_MAX);
@@ -118,19 +160,34 @@ impl Sieve {
             offset: record.offset,
             timestamp: record.timestamp,
             is_match,
-            is_excluded,
-            key: record.key.filter(|_| is_needed).map(field),
-            value: record.value.filter(|_| is_needed).map(field),
+            outcome,
+            key: record.key.filter(|_| is_needed).map(|key| field(key, self.formats[0])),
+            value: record.value.filter(|_| is_needed).map(|value| field(value, self.formats[1])),
             headers: headers.map(|(k, v)| (cut(k, share), v.map(|v| cut(v, share)))).collect(),
             header_count: record.headers_count,
         }
     }
 }
 
-/// The schema ID, if the bytes look like Confluent's wire format.
-fn schema_id(bytes: &[u8]) -> Option<i32> {
-    let [0, id @ ..] = *bytes.first_chunk::<FRAME_BYTES>()? else { return None };
-    Some(i32::from_be_bytes(id)).filter(|id| *id > 0)
+/// The schema ID of bytes that are to be decoded through the registry.
+fn schema_id(bytes: &[u8], format: Option<Format>) -> Option<i32> {
+    Schema::id_of(bytes).filter(|_| format.is_none_or(|format| format == Format::Schema))
+}
+
+/// A schema ID, and the JSON text or why there is none.
+type Decoded = (i32, Result<String, String>);
+
+/// The records that a search has passed over without a definite answer.
+#[derive(Default)]
+pub struct Doubts {
+    /// Those that could not be decoded.
+    pub undecoded: usize,
+    /// Those that lack a field of the filter.
+    pub absent: usize,
+    /// Those with a field that could not be compared.
+    pub incomparable: usize,
+    /// The first of them, and the reason.
+    pub example: Option<Value>,
 }
 
 /// Turns the entries of one request into JSON.
@@ -141,56 +198,99 @@ pub struct Decoder<'a> {
     unusable: BTreeMap<i32, String>,
     /// Why the registry cannot be used at all.
     outage: Option<String>,
-    /// The records that a search has passed over without being able to decode them.
-    pub unsearched: usize,
+    /// What the search could not decide.
+    pub doubts: Doubts,
 }
 
 impl<'a> Decoder<'a> {
     /// A decoder with the schemas that `session` may use.
     pub fn new(session: Session<'a>, sieve: &'a Sieve) -> Decoder<'a> {
-        Decoder { session, sieve, unusable: BTreeMap::new(), outage: None, unsearched: 0 }
+        let (unusable, doubts) = Default::default();
+        Decoder { session, sieve, unusable, outage: None, doubts }
     }
 
     /// The record, unless it fails the filter, or the search both raw and decoded.
     pub fn show(&mut self, partition: i32, entry: &Entry) -> Option<Value> {
-        let [key, value] = [&entry.key, &entry.value].map(|field| self.decode(field.as_ref()?));
-        let decoded = || key.iter().chain(&value).map(|(_, text)| text);
-        let holds = |condition: &Condition| {
-            let field = match condition.source {
-                Source::Key => key.as_ref(),
-                Source::Value => value.as_ref(),
-                Source::Header(_) => None,
-            };
-            field.is_none_or(|(_, json)| json.as_ref().is_ok_and(|it| condition.holds_for_json(it)))
-        };
+        let (sieve, fields) = (self.sieve, [&entry.key, &entry.value]);
+        let decoded =
+            [0, 1].map(|at| self.decode(fields[at].as_ref()?, sieve.formats[at], Style::Readable));
+        let texts = || decoded.iter().flatten().map(|(_, text)| text);
         let is_found =
-            entry.is_match || decoded().flatten().any(|text| self.sieve.matches(text.as_bytes()));
-        if entry.is_excluded || !is_found || !self.sieve.conditions.iter().all(holds) {
-            self.unsearched += usize::from(decoded().any(Result::is_err));
+            entry.is_match || texts().flatten().any(|text| sieve.matches(text.as_bytes()));
+        let mut outcome = if is_found { entry.outcome } else { Outcome(Verdict::No, 0) };
+        for (index, condition) in sieve.conditions.iter().enumerate() {
+            let at = match condition.source {
+                Source::Key => 0,
+                Source::Value => 1,
+                Source::Header(_) => continue,
+            };
+            if let (Some(field), Some(decoded)) = (fields[at], &decoded[at]) {
+                outcome = outcome.and(index, || Some(self.test(condition, field, decoded)));
+            }
+        }
+        match outcome {
+            Outcome(Verdict::Yes, _) => {}
+            _ if texts().any(Result::is_err) => self.doubts.undecoded += 1,
+            Outcome(Verdict::Absent, _) => self.doubts.absent += 1,
+            Outcome(Verdict::No, _) => {}
+            Outcome(Verdict::Incomparable(why), index) => {
+                self.doubts.incomparable += 1;
+                self.doubts.example.get_or_insert_with(|| {
+                    json!({
+                        "condition": sieve.conditions[index].text, "reason": why,
+                        "partition": partition, "offset": long(entry.offset),
+                    })
+                });
+            }
+        }
+        if outcome.0 != Verdict::Yes {
             return None;
         }
-        let max = self.sieve.shown_bytes;
+        let (max, [key, value]) = (sieve.shown_bytes, decoded);
         let raw = |field: &Field| plain(field, max);
         let headers = entry.headers.iter().map(|(k, v)| json!([raw(k), v.as_ref().map(raw)]));
         Some(json!({
             "partition": partition, "offset": long(entry.offset),
             "timestamp": long(entry.timestamp),
-            "key": entry.key.as_ref().map(|field| present(field, key, max)),
-            "value": entry.value.as_ref().map(|field| present(field, value, max)),
+            "key": entry.key.as_ref().map(|field| present(field, key, sieve.formats[0], max)),
+            "value": entry.value.as_ref().map(|field| present(field, value, sieve.formats[1], max)),
             "headers": headers.collect::<Value>(), "header_count": entry.header_count,
         }))
     }
 
-    /// The schema ID of a field that has one, and its JSON text or why there is none.
-    fn decode(&mut self, field: &Field) -> Option<(i32, Result<String, String>)> {
-        let id = schema_id(&field.kept)?;
+    /// A condition may also name a union's branch, or give a time as the number that stores it.
+    fn test(&mut self, condition: &Condition, field: &Field, (id, json): &Decoded) -> Verdict {
+        let Ok(json) = json else { return Verdict::No };
+        let first = condition.test_json(json);
+        let may_differ = match first {
+            Verdict::Absent => true,
+            Verdict::Incomparable(_) => condition.comparison.may_be_stored_time(),
+            Verdict::No | Verdict::Yes => false,
+        };
+        if !may_differ || self.session.format(*id) == Ok(crate::registry::Format::Json) {
+            return first;
+        }
+        let second = match self.decode(field, None, Style::Explicit) {
+            Some((_, Ok(json))) => condition.test_json(&json),
+            _ => Verdict::Incomparable("the record could not be decoded"),
+        };
+        match second {
+            Verdict::No | Verdict::Yes => second,
+            _ if first == Verdict::Absent => second,
+            _ => first,
+        }
+    }
+
+    /// None unless the field is to be decoded with a schema.
+    fn decode(&mut self, field: &Field, format: Option<Format>, style: Style) -> Option<Decoded> {
+        let id = schema_id(&field.kept, format)?;
         if field.kept.len() < field.size {
             return Some((id, Err(format!("it has over {} bytes", self.sieve.decoded_bytes))));
         }
         if let Some(why) = self.outage.as_ref().or(self.unusable.get(&id)) {
             return Some((id, Err(why.clone())));
         }
-        let text = self.session.decode(id, &field.kept[FRAME_BYTES..]);
+        let text = self.session.show(id, &field.kept[HEADER_BYTES..], style);
         Some((id, text.unwrap_or_else(|error| Err(self.give_up(id, error)))))
     }
 
@@ -203,19 +303,27 @@ impl<'a> Decoder<'a> {
     }
 }
 
-fn present(field: &Field, decoded: Option<(i32, Result<String, String>)>, max: usize) -> Value {
-    match decoded {
-        None => plain(field, max),
-        Some((id, Ok(text))) => json!({
-            "format": "decoded", "text": text[..text.floor_char_boundary(max)],
-            "size": field.size, "truncated": text.len() > max, "schema": id,
-        }),
-        Some((id, Err(why))) => {
-            let mut shown = plain(field, max);
-            shown["problem"] = json!(format!("Not decoded with schema {id}: {why}"));
-            shown
+fn present(field: &Field, decoded: Option<Decoded>, format: Option<Format>, max: usize) -> Value {
+    let problem = match (decoded, format) {
+        (None, None) => return plain(field, max),
+        (Some((id, Ok(text))), _) => {
+            return json!({
+                "format": "decoded", "text": text[..text.floor_char_boundary(max)],
+                "size": field.size, "truncated": text.len() > max, "schema": id,
+            });
         }
-    }
+        (Some((id, Err(why))), _) => format!("Not decoded with schema {id}: {why}"),
+        (None, Some(format)) => match format.show(&field.kept) {
+            Ok(text) => {
+                let (size, is_cut) = (field.size, field.kept.len() < field.size);
+                return json!({ "format": format, "text": text, "size": size, "truncated": is_cut });
+            }
+            Err(why) => format!("Not decoded: {why}"),
+        },
+    };
+    let mut shown = plain(field, max);
+    shown["problem"] = json!(problem);
+    shown
 }
 
 /// As text if it is UTF-8, otherwise in hex. A leading NUL suggests a number or a frame.
@@ -230,12 +338,7 @@ fn plain(field: &Field, max: usize) -> Value {
     };
     let (format, text) = match text.filter(|text| !text.starts_with('\0')) {
         Some(text) => ("text", text.to_owned()),
-        None => {
-            let mut hex = String::with_capacity(3 * bytes.len());
-            bytes.iter().for_each(|byte| _ = write!(hex, "{byte:02x} "));
-            hex.pop();
-            ("hex", hex)
-        }
+        None => ("hex", to_hex(bytes, " ")),
     };
     json!({ "format": format, "text": text, "size": field.size, "truncated": is_truncated })
 }

@@ -1,16 +1,19 @@
 //! Conditions on the fields of records, such as `value.total > 100 and header.source = web`.
 
+use super::compare::{Comparison, Operand, Verdict};
 use crate::error::ApiError;
 use regex::Regex;
 use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use std::borrow::Cow;
-use std::cmp::Ordering;
 use std::sync::LazyLock;
 
 /// Each condition parses a record again, and so does each segment of its path.
 const CONDITIONS_MAX: usize = 8;
 const SEGMENTS_MAX: usize = 16;
+
+/// An object with a member of such a name is taken for the branch of an Avro union.
+const BRANCHES: [&str; 7] = ["boolean", "int", "long", "float", "double", "bytes", "string"];
 
 const QUOTED: &str = r#""(?:[^"\\]|\\.)*""#;
 static SEGMENT: LazyLock<Regex> = LazyLock::new(|| {
@@ -42,10 +45,10 @@ pub struct Condition {
     pub source: Source,
     /// Names of members and indexes of elements.
     path: Vec<String>,
-    operator: String,
-    literal: String,
-    /// A quoted literal is compared as text, even if it looks like a number.
-    is_quoted: bool,
+    /// What the field is tested for.
+    pub comparison: Comparison,
+    /// As the user wrote it.
+    pub text: String,
 }
 
 /// Parses conditions that are joined by `and`.
@@ -70,9 +73,11 @@ pub fn parse(text: &str) -> Result<Vec<Condition>, ApiError> {
             // Names of headers often have dots.
             _ => Source::Header(std::mem::take(&mut path).join(".")),
         };
-        let (operator, is_quoted) = (found["operator"].into(), found["literal"].starts_with('"'));
+        let is_quoted = found["literal"].starts_with('"');
         let literal = unquote(&found["literal"]).ok_or_else(invalid)?;
-        all.push(Condition { source, path, operator, literal, is_quoted });
+        let comparison = Comparison::new(&found["operator"], literal, is_quoted);
+        let text = rest[..found.name("literal").ok_or_else(invalid)?.end()].to_owned();
+        all.push(Condition { source, path, comparison, text });
         rest = &rest[found[0].len()..];
     }
     Ok(all)
@@ -85,75 +90,69 @@ fn unquote(text: &str) -> Option<String> {
 
 impl Condition {
     /// Tests bytes that have no schema. With a path they must be JSON.
-    pub fn holds_for_bytes(&self, bytes: Option<&[u8]>) -> bool {
-        match bytes {
-            None => self.path.is_empty() && self.compare(None),
-            Some(bytes) if self.path.is_empty() => {
-                self.compare(Some(&String::from_utf8_lossy(bytes)))
+    pub fn test_bytes(&self, bytes: Option<&[u8]>) -> Verdict {
+        let Some(bytes) = bytes else { return self.test_whole(Operand::Null) };
+        match str::from_utf8(bytes).ok().filter(|text| !text.starts_with('\0')) {
+            Some(text) if self.path.is_empty() => self.test_whole(Operand::Text(text)),
+            Some(json) => self.test_json(json),
+            None if self.path.is_empty() => {
+                self.test_whole(Operand::Binary(&String::from_utf8_lossy(bytes)))
             }
-            Some(bytes) => str::from_utf8(bytes).is_ok_and(|json| self.holds_for_json(json)),
+            None => Verdict::Incomparable("the data is binary, and names no schema"),
         }
     }
 
+    /// Tests a key or value that has no fields.
+    pub fn test_whole(&self, operand: Operand<'_>) -> Verdict {
+        if self.path.is_empty() { self.comparison.test(operand) } else { Verdict::Absent }
+    }
+
     /// Tests JSON text.
-    pub fn holds_for_json(&self, json: &str) -> bool {
-        serde_json::from_str(json).is_ok_and(|json| self.holds_at(json, &self.path, true))
+    pub fn test_json(&self, json: &str) -> Verdict {
+        serde_json::from_str(json).map_or(Verdict::Absent, |it| self.test_at(it, &self.path, true))
     }
 
     /// An array stands for any of its elements, unless the path has an index. Only one level is
     /// searched like that, which bounds the recursion.
-    fn holds_at(&self, json: &RawValue, path: &[String], may_spread: bool) -> bool {
+    fn test_at(&self, json: &RawValue, path: &[String], may_spread: bool) -> Verdict {
         let (text, next) = (json.get(), path.split_first());
         let index = next.and_then(|(segment, _)| segment.parse::<usize>().ok());
         let test = |step: Step<'_>, child: &RawValue| match (step, next) {
-            (Step::Member(name), Some((segment, rest))) => {
-                name == segment && self.holds_at(child, rest, true)
+            (Step::Member(name), Some((segment, rest))) if name == segment => {
+                self.test_at(child, rest, true)
             }
-            (Step::Element(at), Some((_, rest))) if index.is_some() => {
-                index == Some(at) && self.holds_at(child, rest, true)
+            (Step::Member(name), None)
+                if BRANCHES.contains(&name) && !child.get().starts_with(['{', '[']) =>
+            {
+                self.test_at(child, path, false)
             }
-            _ => may_spread && self.holds_at(child, path, false),
+            (Step::Member(_), _) => Verdict::Absent,
+            (Step::Element(at), Some((_, rest))) if index == Some(at) => {
+                self.test_at(child, rest, true)
+            }
+            (Step::Element(_), _) if index.is_some() => Verdict::Absent,
+            (Step::Element(_), _) if may_spread => self.test_at(child, path, false),
+            (Step::Element(_), _) => Verdict::Incomparable("the field is in an array of arrays"),
         };
-        if text.starts_with('[') || text.starts_with('{') && next.is_some() {
+        let children = || {
             let mut parser = serde_json::Deserializer::from_str(text);
-            return parser.deserialize_any(AnyChild(&test)).unwrap_or(false);
-        }
-        next.is_none() && self.compare(unquote(text).filter(|_| text != "null").as_deref())
-    }
-
-    /// `field` is `None` for null.
-    fn compare(&self, field: Option<&str>) -> bool {
-        let literal = Some(&*self.literal).filter(|text| self.is_quoted || *text != "null");
-        let order = match field.zip(literal) {
-            Some((field, literal)) if self.operator == "~" => {
-                return field.to_lowercase().contains(&literal.to_lowercase());
-            }
-            Some((field, literal)) if !self.is_quoted && float(literal).is_some() => {
-                compare_numbers(field, literal)
-            }
-            Some((field, literal)) => Some(field.cmp(literal)),
-            None => (field == literal).then_some(Ordering::Equal),
+            parser.deserialize_any(AnyChild(&test)).unwrap_or(Verdict::Absent)
         };
-        match &*self.operator {
-            "!=" => order != Some(Ordering::Equal),
-            "<" => order.is_some_and(Ordering::is_lt),
-            "<=" => order.is_some_and(Ordering::is_le),
-            ">" => order.is_some_and(Ordering::is_gt),
-            ">=" => order.is_some_and(Ordering::is_ge),
-            _ => order == Some(Ordering::Equal),
+        match text.as_bytes()[0] {
+            b'[' => children(),
+            b'{' if next.is_some() => children(),
+            _ if next.is_some() => Verdict::Absent,
+            b'{' => match self.comparison.test(Operand::Object(text)) {
+                whole @ Verdict::Incomparable(_) => match children() {
+                    Verdict::Absent => whole,
+                    branch => branch,
+                },
+                whole => whole,
+            },
+            b'n' => self.comparison.test(Operand::Null),
+            b'-' | b'0'..=b'9' => self.comparison.test(Operand::Number(text)),
+            _ => self.comparison.test(Operand::Text(&unquote(text).unwrap_or_default())),
         }
-    }
-}
-
-fn float(text: &str) -> Option<f64> {
-    text.parse().ok().filter(|number: &f64| number.is_finite())
-}
-
-/// Integers are compared exactly. Protobuf's JSON has them in strings, which count too.
-fn compare_numbers(a: &str, b: &str) -> Option<Ordering> {
-    match (a.parse::<i128>(), b.parse::<i128>()) {
-        (Ok(a), Ok(b)) => Some(a.cmp(&b)),
-        _ => float(a)?.partial_cmp(&float(b)?),
     }
 }
 
@@ -162,30 +161,34 @@ enum Step<'a> {
     Element(usize),
 }
 
-/// Whether a member or an element passes a test. It builds no tree, which could be very large.
-struct AnyChild<'a>(&'a dyn Fn(Step<'_>, &RawValue) -> bool);
+/// The best verdict on a member or an element. It builds no tree, which could be very large.
+struct AnyChild<'a>(&'a dyn Fn(Step<'_>, &RawValue) -> Verdict);
 
 impl<'de> Visitor<'de> for AnyChild<'_> {
-    type Value = bool;
+    type Value = Verdict;
 
     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("an object or an array")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<bool, A::Error> {
-        let mut is_found = false;
+    fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Verdict, A::Error> {
+        let mut best = Verdict::Absent;
         while let Some((name, child)) = members.next_entry::<Cow<'_, str>, &RawValue>()? {
-            is_found = is_found || self.0(Step::Member(&name), child);
+            if best != Verdict::Yes {
+                best = best.max(self.0(Step::Member(&name), child));
+            }
         }
-        Ok(is_found)
+        Ok(best)
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<bool, A::Error> {
-        let (mut is_found, mut at) = (false, 0);
+    fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Verdict, A::Error> {
+        let (mut best, mut at) = (Verdict::Absent, 0);
         while let Some(child) = elements.next_element::<&RawValue>()? {
-            (is_found, at) = (is_found || self.0(Step::Element(at), child), at + 1);
+            if best != Verdict::Yes {
+                (best, at) = (best.max(self.0(Step::Element(at), child)), at + 1);
+            }
         }
-        Ok(is_found)
+        Ok(best)
     }
 }
 
@@ -195,7 +198,36 @@ mod tests {
 
     fn holds(filter: &str, value: Option<&str>) -> bool {
         let all = parse(filter).unwrap_or_else(|error| panic!("{}", error.message));
-        all.iter().all(|one| one.holds_for_bytes(value.map(str::as_bytes)))
+        all.iter().all(|one| one.test_bytes(value.map(str::as_bytes)) == Verdict::Yes)
+    }
+
+    #[test]
+    fn values_are_compared_exactly_or_reported_as_incomparable() {
+        let record = br#"{"sum": 0.10000000000000000001, "at": "2026-01-31T12:00:00.500Z",
+            "took": "10s", "raw": {"hex": "3931"}, "any": {"long": 5}, "town": "Ems",
+            "id": "00112233-4455-6677-8899-aabbccddeeff", "mixed": ["a", 3]}"#;
+        let verdict = |filter: &str, bytes: &[u8]| {
+            parse(filter).expect(filter).remove(0).test_bytes(Some(bytes))
+        };
+        let each = |filters: &str, test: fn(Verdict) -> bool| {
+            for filter in filters.split(" | ") {
+                assert!(test(verdict(filter, record)), "{filter}: {:?}", verdict(filter, record));
+            }
+        };
+        let yes = |verdict| verdict == Verdict::Yes;
+        each(r#"value.sum > 0.1 | value.sum < "2e-1" | value.any > 4 | value.mixed < 4"#, yes);
+        each(r#"value.at > "2026-01-31T12:00:00Z" | value.at < 2026-01-31T12:00-01:00"#, yes);
+        each("value.at = 2026-01-31 | value.took > 9s | value.town != 5 | value.raw != null", yes);
+        each("value.id = 00112233-4455-6677-8899-AABBCCDDEEFF | value.raw.hex = 3931", yes);
+        each("value.sum = 0.1 | value.at > 2026-01-31 | value.any > 5", |it| it == Verdict::No);
+        each("value.summ > 0 | value.sum.x = 1", |verdict| verdict == Verdict::Absent);
+        let is_incomparable = |verdict| matches!(verdict, Verdict::Incomparable(_));
+        each("value.raw < 100 | value.raw != 91 | value.town > 1 | value.sum > a", is_incomparable);
+        each(
+            "value.at > 2026 | value.at > today | value.at < 10s | value.mixed > 4",
+            is_incomparable,
+        );
+        assert!(is_incomparable(verdict("value = 42", &42_i64.to_be_bytes())));
     }
 
     #[test]

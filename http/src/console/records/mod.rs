@@ -3,10 +3,13 @@
 //! The server keeps nothing between requests. Each does a bounded amount of work and returns a
 //! cursor with a position for each partition; paging, searching and tailing all continue from it.
 
+mod compare;
+pub mod download;
 mod field;
 mod filter;
 mod scan;
 
+use super::format::Format;
 use super::listing::{long, select_partitions};
 use super::partitions::{self, Lookup, Partition};
 use super::position::Position;
@@ -65,6 +68,9 @@ pub struct RecordsQuery {
     /// Conditions on fields, all of which must hold.
     #[serde(default)]
     filter: String,
+    /// How keys and values are decoded; by default the bytes decide.
+    key_format: Option<Format>,
+    value_format: Option<Format>,
     /// With 1, far more of the record is shown.
     limit: Option<usize>,
 }
@@ -87,9 +93,10 @@ pub fn read(survey: &Survey, store: &Store, query: &RecordsQuery) -> Result<Valu
     let count = streams.len().max(1);
     let share = BUFFERS_BYTES / count;
     let shown_bytes = if limit == 1 { WHOLE_BYTES.min(share) } else { PREVIEW_BYTES };
+    let formats = [query.key_format, query.value_format];
     let plan = Plan {
         is_backward: query.order == Order::Newest,
-        sieve: Sieve::new(&query.search, conditions, shown_bytes, share / 2),
+        sieve: Sieve::new(&query.search, conditions, formats, shown_bytes, share / 2),
         records_max: if is_search { SEARCH_BUFFER_RECORDS / count } else { limit },
         bytes_max: share,
         fetch_bytes: share.min(if is_search { 1 << 20 } else { 256 << 10 }) as i32,
@@ -98,6 +105,7 @@ pub fn read(survey: &Survey, store: &Store, query: &RecordsQuery) -> Result<Valu
     let before: Vec<i64> = streams.iter().map(|stream| stream.position).collect();
     let mut decoder = Decoder::new(Session::new(store, &survey.caller), &plan.sieve);
     let records = merge(survey, &plan, &mut streams, &mut decoder, limit);
+    let doubts = decoder.doubts;
 
     let moved = streams.iter().zip(before).map(|(stream, was)| (stream.position - was).abs());
     let readable = streams.iter().filter(|stream| !stream.has_failed);
@@ -107,17 +115,20 @@ pub fn read(survey: &Survey, store: &Store, query: &RecordsQuery) -> Result<Valu
     Ok(json!({
         "records": records, "cursor": cursor.join(","),
         "scanned": long(moved.fold(0, i64::saturating_add)), "remaining": long(remaining),
-        "unstable": long(unstable), "undecoded": decoder.unsearched,
+        "unstable": long(unstable), "undecoded": doubts.undecoded, "absent": doubts.absent,
+        "incomparable": doubts.incomparable, "incomparable_example": doubts.example,
     }))
 }
 
 fn parse_cursor(text: &str) -> Result<BTreeMap<i32, i64>, ApiError> {
-    let pair = |part: &str| {
-        let (partition, offset) = part.split_once(':')?;
-        Some((partition.parse().ok()?, offset.parse().ok()?))
-    };
-    let pairs: Option<_> = text.split_terminator(',').map(pair).collect();
+    let pairs: Option<_> = text.split_terminator(',').map(parse_place).collect();
     pairs.ok_or_else(|| ApiError::new(400, "the cursor is malformed; start at the first page"))
+}
+
+/// Parses `PARTITION:OFFSET`.
+fn parse_place(text: &str) -> Option<(i32, i64)> {
+    let (partition, offset) = text.split_once(':')?;
+    Some((partition.parse().ok()?, offset.parse().ok()?))
 }
 
 /// A stream for each partition that has a leader, and the offsets behind open transactions.
