@@ -9,6 +9,7 @@ use crate::Options;
 use crate::conn::{Conn, IdHasher, Life, Origin, Outcome, reason};
 use crate::dialler::Attempt;
 use crate::inflow::{Got, Inflow, SCRATCH_BYTES};
+use crate::line::{Line, Rank};
 use crate::messages::{Arrival, Command, Note, Reports};
 use crate::outflow::{Failed, FileBytes, Want};
 use crate::pipe::Pipe;
@@ -17,12 +18,12 @@ use crate::tls::{Scratch, TlsStream};
 use crate::waker::{FileAnswer, FileReply, LoopWaker};
 use crate::window::Window;
 use sordini_core::seam::{CloseReason, ConnId, Event, Fact, ListenerId, Mono, NetOp};
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap};
 use std::hash::BuildHasherDefault;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::task::Poll;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Bytes that one turn reads at the most.
 const TURN_BYTES_MAX: usize = 4 << 20;
@@ -32,8 +33,8 @@ const SENT_DELAY: Duration = Duration::from_millis(5);
 const SENT_BYTES_MAX: u64 = 64 << 10;
 /// Length of a file chunk when file bytes are short in the whole process.
 const CHUNK_BYTES_MIN: u32 = 64 << 10;
-/// A step of a handshake takes as long as reading so many bytes.
-const GREETING_BYTES: usize = 512 << 10;
+/// For how long one turn goes on with handshakes. The cost of a step depends on the key.
+const HANDSHAKES_MAX: Duration = Duration::from_millis(2);
 
 /// The same code runs on the machine's thread in inline mode, and on each network thread.
 pub(crate) struct Conns {
@@ -47,7 +48,7 @@ pub(crate) struct Conns {
     /// Time of the turn.
     now: Mono,
     /// Those to look at; each is here at most once ([`Conn::in_line`]).
-    line: VecDeque<ConnId>,
+    line: Line,
     /// Those with bytes written that the machine has not been told of.
     sents: Vec<ConnId>,
     /// When the machine must be told of them at the latest.
@@ -82,7 +83,7 @@ impl Conns {
             conns: HashMap::default(),
             attempts: HashMap::default(),
             now: Mono(0),
-            line: VecDeque::new(),
+            line: Line::default(),
             sents: Vec::new(),
             sents_due: Mono(0),
             unsettled: Vec::new(),
@@ -131,13 +132,16 @@ impl Conns {
             }
         }
         self.lose_patience();
-        // Each connection once: the machine decides about the next read when it has seen this one.
-        let mut looks = self.line.len().min(events_max);
-        let mut bytes = 0;
-        while looks > 0 && bytes < TURN_BYTES_MAX && self.reports.events.len() < events_max {
-            let Some(id) = self.line.pop_front_if(|_| self.window.is_open()) else { break };
-            bytes += self.look(id);
-            looks -= 1;
+        if self.window.is_open() {
+            self.look_at(Rank::Peer, events_max);
+            self.look_at(Rank::Client, events_max);
+        }
+        let began = (self.line.len(Rank::Handshake) > 0).then(Instant::now);
+        for _ in 0..self.line.len(Rank::Handshake) {
+            self.line.pop(Rank::Handshake).into_iter().for_each(|id| _ = self.look(id));
+            if began.is_some_and(|began| began.elapsed() >= HANDSHAKES_MAX) {
+                break;
+            }
         }
         self.tell_sent(has_company);
         if let Some(ids) = &mut self.unflushed {
@@ -149,9 +153,27 @@ impl Conns {
         }
     }
 
+    /// Looks at each connection of a rank at most once: the machine decides about the next read
+    /// when it has seen this one. The first is always looked at, so that no rank starves.
+    fn look_at(&mut self, rank: Rank, events_max: usize) {
+        let mut bytes = 0;
+        for _ in 0..self.line.len(rank).min(events_max.max(1)) {
+            bytes += self.line.pop(rank).map_or(0, |id| self.look(id));
+            let is_full = bytes >= TURN_BYTES_MAX || self.reports.events.len() >= events_max;
+            if is_full || !self.window.is_open() {
+                break;
+            }
+        }
+    }
+
+    /// Whether handshakes wait. Turns are long then, so the sockets are polled after each.
+    pub fn has_handshakes(&self) -> bool {
+        self.line.len(Rank::Handshake) > 0
+    }
+
     /// Whether nothing waits to be looked at, as far as is known without asking the system.
     pub fn is_idle(&self) -> bool {
-        (self.line.is_empty() || !self.window.is_open())
+        (self.line.is_empty() || !self.window.is_open() && !self.has_handshakes())
             && self.reports.is_empty()
             && (self.sents.is_empty() || self.now < self.sents_due)
             && self.waker.is_quiet()
@@ -361,7 +383,7 @@ impl Conns {
         conn.in_line = false;
         if let Life::Greeting(listener) = conn.life {
             self.greet(id, listener);
-            return GREETING_BYTES;
+            return 0;
         }
         if conn.has_unsent() {
             self.flush(id);
@@ -545,9 +567,9 @@ fn open(conns: &mut Table, id: ConnId) -> Option<&mut Conn> {
 }
 
 /// Puts a connection in line unless it stands there.
-fn line_up(line: &mut VecDeque<ConnId>, id: ConnId, conn: &mut Conn) {
+fn line_up(line: &mut Line, id: ConnId, conn: &mut Conn) {
     if !std::mem::replace(&mut conn.in_line, true) {
-        line.push_back(id);
+        line.push(id, conn.origin, &conn.life);
     }
 }
 

@@ -109,7 +109,10 @@ impl<M: Machine, H: Host> Loop<'_, M, H> {
             if drained {
                 return self.finish().await;
             }
-            self.alarm.pace().await;
+            match self.network.has_handshakes() {
+                true => self.alarm.breathe().await,
+                false => self.alarm.pace().await,
+            }
         }
     }
 

@@ -41,6 +41,7 @@ mod conns;
 mod dialler;
 mod drive;
 mod inflow;
+mod line;
 mod listen;
 mod messages;
 mod network;

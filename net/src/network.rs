@@ -159,6 +159,11 @@ impl Network {
             && !(self.acceptor.admits_everybody() && self.waker.has_visitors())
     }
 
+    /// Whether handshakes wait on this thread.
+    pub fn has_handshakes(&self) -> bool {
+        self.owners.inline().is_some_and(Conns::has_handshakes)
+    }
+
     /// When to look although no socket says so.
     pub fn deadline(&self) -> Option<Mono> {
         let conns = self.owners.inline().and_then(Conns::deadline);

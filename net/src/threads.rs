@@ -175,7 +175,7 @@ impl NetworkThread {
             }
             conns.gather(self.options.turn_events_max, false);
             request_reads(&mut conns);
-            if self.post(&mut conns) {
+            if self.post(&mut conns) && !conns.has_handshakes() {
                 alarm.pace().await;
             } else if conns.is_idle() {
                 alarm.wait(now, conns.deadline()).await;
