@@ -37,6 +37,7 @@ mod focus;
 mod params;
 mod queues;
 mod recycling;
+mod restore;
 mod shape;
 mod sizes;
 mod tiering;
@@ -45,6 +46,7 @@ mod tool;
 pub use draw::draw;
 pub use file_system::FileSystems;
 pub use params::{BadInput, Parameter, Params, Source, show};
+pub use restore::{OldCluster, RestoreFaults};
 pub use shape::{EXCLUSIONS, Exclusion, FIRST_CLUSTER, Runs};
 pub use tool::Tool;
 
@@ -110,6 +112,8 @@ pub struct Scenario {
     pub image: Option<Arc<Image>>,
     /// The backup, restore or import that follows the safety phase.
     pub tool: Option<Tool>,
+    /// What goes wrong then with the object store.
+    pub restore: Option<RestoreFaults>,
     /// Whether the swarm drew it.
     pub is_drawn: bool,
     /// What is valid but probably not meant, with its line.
@@ -265,6 +269,7 @@ impl Scenario {
         let founders = of_cluster("founders", nodes)?.unwrap_or(nodes);
         let configured = Some(broker.replication_factor as u32).filter(|factor| *factor > 1);
         let replicas = of_cluster("replicas", founders)?.or(configured).unwrap_or(founders);
+        let tool = Tool::read(root, nodes, cluster)?;
         Ok(Scenario {
             file: file.to_owned(),
             text: text.to_owned(),
@@ -286,7 +291,8 @@ impl Scenario {
             faults,
             checks: check::Wanted::read(root)?,
             image: None,
-            tool: Tool::read(root, nodes, cluster)?,
+            tool,
+            restore: RestoreFaults::read(root, tool)?,
             is_drawn: false,
             warnings,
         })

@@ -43,6 +43,11 @@ impl Cut {
         self.objects.iter().all(|(_, key, _)| keys.contains(key))
     }
 
+    /// Whether the store has lost one of its chunks.
+    pub fn has_lost(&self, store: &Store) -> bool {
+        self.objects.iter().any(|(_, key, _)| store.losses.is_lost(key))
+    }
+
     /// As it was stored, even if it has been lost since.
     pub fn read(store: &Store, id: CutId) -> Option<Cut> {
         let mut bytes = store.stored(&id.key())?.clone();

@@ -180,6 +180,17 @@ impl Store {
         lost.iter().for_each(|key| self.put_back(key));
     }
 
+    /// Takes the objects of another world, and what it knows of them.
+    pub(super) fn inherit(&mut self, other: &Store) {
+        (self.bucket, self.foreign) = (other.bucket.clone(), other.foreign.clone());
+        self.losses = other.losses.clone();
+    }
+
+    /// No request or response is on its way any more.
+    pub(super) fn drop_flights(&mut self) {
+        self.flights.clear();
+    }
+
     fn trouble(&mut self, node: u32) -> Option<Trouble> {
         let mut faults = self.faults.values().filter(|fault| fault.node.is_none_or(|n| n == node));
         let fault = faults.find(|fault| self.chance.odds(fault.percent, 100))?;
@@ -306,7 +317,7 @@ impl World {
             self.advance_transfers();
             return Ok(());
         }
-        let flight = self.store.flights.remove(&number).expect("it flies");
+        let Some(flight) = self.store.flights.remove(&number) else { return Ok(()) };
         let Flight { node, life, id, sent, timeout_ms, leg } = flight;
         match leg {
             Leg::Request(request, trouble) => {
@@ -315,7 +326,9 @@ impl World {
                     StoreRequest::Delete { key } => self.check_records_kept(node, key)?,
                     StoreRequest::Get { key, .. } => {
                         let until = self.now + self.ledger.latest(timeout_ms + 500);
-                        self.store.losses.on_read(key, until);
+                        if self.store.losses.is_lost(key) || self.store.stored(key).is_none() {
+                            self.store.losses.on_failed_read(key, until);
+                        }
                     }
                     _ => {}
                 }

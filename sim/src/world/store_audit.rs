@@ -6,9 +6,8 @@ use super::store::{LATE_MAX, TieredLog, changed_key};
 use crate::check::TIERS;
 use crate::failure::Failure;
 use crate::heap::{MS, SECOND};
-use crate::store::objects::Kind;
 use sordini_btree::BTreeMap;
-use sordini_core::metadata::remote::{CHUNK_PREFIX, Manifest};
+use sordini_core::metadata::remote::{CHUNK_PREFIX, Manifest, Owner};
 use sordini_core::seam::store::StoreRequest;
 use sordini_wire::batch::split;
 
@@ -20,7 +19,7 @@ impl World {
         if !self.scenario.broker.remote.is_writable() || metadata.end() <= *known {
             return Ok(());
         }
-        *known = metadata.end();
+        let is_restored = std::mem::replace(known, metadata.end()).0 == 0;
         let (before, mut gaps) = (std::mem::take(listed), Vec::new());
         self.store.owner = metadata.store_owner().unwrap_or_default().number;
         self.store.logs.values_mut().for_each(|log| log.start = None);
@@ -52,6 +51,9 @@ impl World {
             self.store.uploads.on_manifest(place, manifest);
         }
         for (place, offsets) in gaps {
+            if is_restored {
+                self.store.losses.inherit(place, offsets.clone());
+            }
             if !self.store.losses.covers(place, offsets.clone()) {
                 let what = format!("{place:?} has a gap at {offsets:?}, where no object was lost");
                 return Err(Failure::new(TIERS, what));
@@ -82,7 +84,8 @@ impl World {
         }
         let end = self.now + LATE_MAX + PATIENCE + 120 * settings.interval_ms * MS;
         let since = self.now;
-        if self.ledger.tolerates("no uploads without a claim", self.store.losses.has(Kind::Claim)) {
+        let lacks_claim = self.store.losses.is_lost(&Owner::key(self.store.owner));
+        if self.ledger.tolerates("no uploads without a claim", lacks_claim) {
             return Ok(());
         }
         self.ledger.tolerates("no recovery point after corruption or loss", self.may_lack_cuts());

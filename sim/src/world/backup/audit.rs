@@ -15,12 +15,14 @@ use sordini_backup::import::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::config::topic::TopicConfig;
 use sordini_core::metadata::TopicId;
+use sordini_core::metadata::remote::CutEntry;
 use sordini_core::partition::{Partition, marker_of};
-use sordini_log::LogId;
+use sordini_log::{LogId, Offset};
 use sordini_wire::batch::{Batch, Marker, split};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::fetch::{FetchRequest, FetchResponse, PartitionData};
+use std::ops::Range;
 
 /// A topic and a partition index.
 pub type Key = (TopicId, i32);
@@ -29,6 +31,8 @@ pub type Logs = BTreeMap<Key, Log>;
 
 /// How often a fetch may fail in a row.
 const TRIES_MAX: u32 = 1000;
+/// Stands for the offset of a marker that may be among lost records.
+const LOST_MARKER: u64 = u64::MAX;
 
 /// What a copy must have that is begun now.
 #[derive(Clone, Default)]
@@ -50,6 +54,12 @@ pub struct Log {
     /// Some replica may have compacted those below.
     compacted: u64,
     records: BTreeMap<u64, Record>,
+    /// The offsets of lost chunks, whose reads have failed.
+    refused: Vec<Range<u64>>,
+    /// The offsets of lost chunks that the broker has passed over.
+    gaps: Vec<Range<u64>>,
+    /// The offsets that a copy may lack, because the store has lost their objects.
+    pub holes: Vec<Range<u64>>,
 }
 
 #[derive(Debug)]
@@ -59,6 +69,8 @@ struct Record {
     /// Whether `read_committed` gets it, and the offset that has decided that; `None` while its
     /// transaction is open.
     outcome: Option<(bool, u64)>,
+    /// The producer of its transaction, and the offset after that producer's previous marker.
+    transaction: Option<(i64, u64)>,
 }
 
 /// Why a result may differ from what was promised.
@@ -122,10 +134,11 @@ impl Promise {
     }
 
     /// Leaves out what a cut does not cover: topics that are neither tiered nor compacted, and
-    /// the tails of those whose uploads are disabled.
+    /// the tails of those whose uploads are disabled, or that it names as stale.
     pub(super) fn confine(&mut self, world: &World, cut: &Cut, original: &mut Logs) {
         original.retain(|key, log| {
-            if may_be_frozen(world, cut, *key) {
+            let is_stale = cut.index.get(key).is_some_and(|entry| entry.stale.is_some());
+            if is_stale || may_be_frozen(world, cut, *key) {
                 self.acknowledged.remove(&(log.name.clone(), key.1));
                 let end = &mut self.offsets.entry(*key).or_default().1;
                 *end = cut.index[key].position.end.0.min(*end);
@@ -142,7 +155,7 @@ impl Promise {
     }
 
     /// The offset below which a partition was committed or acknowledged.
-    fn end(&self, key: Key, log: &Log) -> u64 {
+    pub(super) fn end(&self, key: Key, log: &Log) -> u64 {
         // A name may have had other topics.
         let is_here = |(offset, id): &&(u64, RecordId)| {
             let value = log.records.get(offset).and_then(|record| record.content.1.as_ref());
@@ -224,7 +237,45 @@ pub(super) fn has_outcomes_of(cut: &Cut, original: &Logs, restored: &Logs) -> Re
 impl Log {
     /// The offset that has made a record visible to `read_committed`.
     pub fn commit_marker(&self, offset: u64) -> Option<u64> {
-        self.records.get(&offset)?.outcome.and_then(|(is_visible, at)| is_visible.then_some(at))
+        let (is_visible, at) = self.records.get(&offset)?.outcome?;
+        (is_visible && at != LOST_MARKER).then_some(at)
+    }
+
+    /// Whether a restore of this entry must abort the committed transaction of a record.
+    pub fn is_rolled_back(&self, entry: &CutEntry, offset: u64) -> bool {
+        let producer = self.records.get(&offset).and_then(|record| record.transaction);
+        let both = producer.zip(self.commit_marker(offset));
+        both.is_some_and(|((producer, _), marker)| entry.aborts(producer, Offset(marker)))
+    }
+
+    /// Aborts those transactions.
+    pub fn roll_back(&mut self, entry: &CutEntry) {
+        let all = self.records.keys().copied().filter(|at| self.is_rolled_back(entry, *at));
+        for offset in Vec::from_iter(all) {
+            let outcome = &mut self.records.get_mut(&offset).expect("it was found").outcome;
+            *outcome = outcome.map(|(_, marker)| (false, marker));
+        }
+    }
+
+    pub fn is_hole(&self, offset: u64) -> bool {
+        self.holes.iter().any(|hole| hole.contains(&offset))
+    }
+
+    /// The offsets whose records a copy lacks or has replaced, without a read error, although
+    /// nothing can have deleted them.
+    pub fn lacking<'a>(&'a self, copy: &'a Log) -> impl Iterator<Item = u64> + 'a {
+        let lacks = |(offset, record): &(&u64, &Record)| {
+            copy.records.get(*offset).is_none_or(|found| found.content != record.content)
+                && !copy.refused.iter().any(|offsets| offsets.contains(*offset))
+        };
+        self.records.range(self.start.max(self.compacted)..).filter(lacks).map(|(at, _)| *at)
+    }
+
+    /// Whether a restore cannot know what a record's marker ends, or whether it has one.
+    fn is_in_doubt(&self, record: &Record) -> bool {
+        record.transaction.zip(record.outcome).is_some_and(|((_, from), (_, marker))| {
+            self.holes.iter().any(|hole| hole.start <= marker && from <= hole.end)
+        })
     }
 
     /// Whether `copy` has its records and committed transactions between these offsets.
@@ -238,10 +289,14 @@ impl Log {
                 continue;
             }
             let Some(found) = copy.records.get(offset) else {
+                if self.is_hole(*offset) {
+                    continue;
+                }
                 return Err(format!("offset {offset} is missing; {end} were committed"));
             };
             let was_committed = is_visible && record.outcome.is_some_and(|(_, at)| at < end);
-            if was_committed && !found.outcome.is_some_and(|(is_visible, _)| is_visible) {
+            let is_committed = found.outcome.is_some_and(|(is_visible, _)| is_visible);
+            if was_committed && !is_committed && !self.is_in_doubt(record) {
                 return Err(format!("the record at offset {offset} is no longer committed"));
             }
         }
@@ -252,7 +307,8 @@ impl Log {
     fn is_true_to(&self, original: &Log, end: u64) -> Result<(), String> {
         for (offset, record) in self.records.range(..end) {
             let Some(known) = original.records.get(offset) else {
-                if *offset >= original.start.max(original.compacted) {
+                let is_given_up = original.gaps.iter().any(|gap| gap.contains(offset));
+                if *offset >= original.start.max(original.compacted) && !is_given_up {
                     return Err(format!("offset {offset} has a record that was never there"));
                 }
                 continue;
@@ -276,8 +332,9 @@ pub fn read(world: &mut World) -> Result<Logs, Failure> {
     let mut logs = Logs::new();
     for topic in metadata.topics().filter(|topic| &*topic.name != TRANSACTION_TOPIC) {
         for (index, partition) in (0..).zip(&topic.partitions) {
-            let mut reader = Reader::default();
-            reader.read(world, &topic.name, index, partition.log)?;
+            let lost = world.store.losses.offsets((topic.id, index));
+            let mut reader = Reader { lost, ..Reader::default() };
+            reader.read(world, &topic.name, (topic.id, index), partition.log)?;
             logs.insert((topic.id, index), Log { name: topic.name.to_string(), ..reader.log });
         }
     }
@@ -298,6 +355,10 @@ struct Reader {
     open: BTreeMap<i64, Vec<u64>>,
     /// The offsets that responses to `read_committed` have called aborted or not.
     verdicts: BTreeMap<u64, bool>,
+    /// The offset after each producer's last marker.
+    ended: BTreeMap<i64, u64>,
+    /// The offsets of the objects that the store has ever lost.
+    lost: Vec<Range<u64>>,
 }
 
 impl Reader {
@@ -305,7 +366,7 @@ impl Reader {
         &mut self,
         world: &mut World,
         topic: &str,
-        index: i32,
+        key @ (_, index): Key,
         log: LogId,
     ) -> Result<(), Failure> {
         let (mut isolation_level, mut tries) = (1, 0);
@@ -313,12 +374,12 @@ impl Reader {
             world.run_until(PATIENCE, "liveness", "an election", |w| w.leader(log).is_some())?;
             let leader = world.leader(log).expect("it was waited for");
             let (node, partition) = (leader.id, &leader.shard.node().partitions()[&log]);
-            self.next = self.next.max(partition.log_start().0);
+            self.skip_to(partition.log_start().0);
             if self.next >= partition.end().0 {
                 return self.agrees().map_err(|what| failure(format!("{topic}-{index}: {what}")));
             }
             let request = wire::fetch(topic, index, self.next as i64, 1 << 20, 1);
-            let conn = world.connect(None, node);
+            let (conn, asked_at) = (world.connect(None, node), world.now);
             let request = FetchRequest { isolation_level, ..request };
             let response = world.ask(conn, &request, 12, FetchRequest::API_KEY);
             world.hang_up(conn);
@@ -332,16 +393,44 @@ impl Reader {
             };
             let before = self.next;
             self.take(data, isolation_level == 1)?;
+            let mut unreadable = world.store.unreadable(asked_at);
+            let lost = unreadable.find(|(at, lost)| *at == key && lost.contains(&before));
+            let lost_until = lost.map(|(_, lost)| lost.end);
+            drop(unreadable);
             if self.next > before {
                 tries = 0;
+            } else if let Some(end) =
+                lost_until.filter(|_| data.error_code == ErrorCode::KAFKA_STORAGE_ERROR.0)
+            {
+                self.log.refused.push(before..end);
+                self.skip_to(end);
             } else if data.error_code == ErrorCode::NONE.0 {
-                isolation_level = 0;
+                isolation_level &= i8::from(data.last_stable_offset > before as i64);
+                // No batch follows a hole at the end of a restored log.
+                let end = data.high_watermark as u64;
+                if lost_until.is_none() && tries > 10 && world.store.losses.covers(key, before..end)
+                {
+                    self.skip_to(end);
+                }
             } else if world.was_store_troubled(world.now) {
                 world.ledger.tolerates("an audit that waits for the object store", true);
                 world.pause(50 * MS)?;
             }
         }
         Err(failure(format!("{topic}-{index} cannot be read at offset {}", self.next)))
+    }
+
+    /// Of a transaction that is open before lost records, only the broker's verdict is known.
+    fn skip_to(&mut self, offset: u64) {
+        let skipped = self.next..offset;
+        if self.lost.iter().any(|lost| lost.start.max(self.next) < lost.end.min(offset)) {
+            self.log.gaps.push(skipped);
+            for offset in std::mem::take(&mut self.open).into_values().flatten() {
+                let record = self.log.records.get_mut(&offset).expect("it was read");
+                record.outcome = Some((self.verdicts.get(&offset) == Some(&false), LOST_MARKER));
+            }
+        }
+        self.next = self.next.max(offset);
     }
 
     fn take(&mut self, data: &PartitionData, is_committed: bool) -> Result<(), Failure> {
@@ -351,8 +440,10 @@ impl Reader {
         for batch in split(bytes).map_err(|error| failure(error.to_string()))? {
             batch.check_crc().map_err(|error| failure(error.to_string()))?;
             let (producer, base) = (batch.producer_id(), batch.base_offset());
+            self.skip_to(base as u64);
             let is_its = |id: i64, first: i64| id == producer && first < batch.next_offset();
             if let Some((marker, _)) = marker_of(&batch) {
+                self.ended.insert(producer, base as u64 + 1);
                 aborted.retain(|one| !is_its(one.producer_id, one.first_offset));
                 for offset in self.open.remove(&producer).unwrap_or_default() {
                     let record = self.log.records.get_mut(&offset).expect("it was read");
@@ -378,7 +469,10 @@ impl Reader {
             }
             let content = (record.key, record.value, record.timestamp);
             let outcome = (!is_transactional).then_some((true, offset));
-            self.log.records.insert(offset, Record { content, outcome });
+            let producer = batch.producer_id();
+            let from = self.ended.get(&producer).copied().unwrap_or(0);
+            let transaction = is_transactional.then_some((producer, from));
+            self.log.records.insert(offset, Record { content, outcome, transaction });
             if is_transactional {
                 self.open.entry(batch.producer_id()).or_default().push(offset);
                 self.verdicts.extend(is_aborted.map(|is_aborted| (offset, is_aborted)));

@@ -1,6 +1,7 @@
 //! A cluster is lost, and restored or forked from its object store alone.
 
 use super::audit::{self, Excuses, Logs, Promise};
+use super::host::Machine;
 use super::{TARGET, Trial, failure};
 use crate::check::RESTORED;
 use crate::failure::Failure;
@@ -11,10 +12,14 @@ use crate::world::cut_audit::Cut;
 use crate::world::store::Store;
 use sordini_backup::INCOMPLETE;
 use sordini_backup::disk::Disk;
-use sordini_backup::restore::{self, Access};
+use sordini_backup::import::Target;
+use sordini_backup::restore::{Access, Plan};
 use sordini_btree::BTreeMap;
-use sordini_core::metadata::remote::{CutId, Owner};
+use sordini_core::metadata::PartitionId;
+use sordini_core::metadata::remote::{CutEntry, Owner};
+use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
 
 impl Trial<'_> {
     /// The store is as the faults have left it, or as after the next recovery point.
@@ -23,31 +28,61 @@ impl Trial<'_> {
             self.world(|world| world.looks.entry(RESTORED).or_default().excuses(true));
             return Ok(());
         }
-        let has_cut = self.world(|world| !world.store.cuts.all.is_empty());
+        let (has_cut, may_take) = self.world(|world| {
+            let has_claim = !world.store.losses.is_lost(&Owner::key(world.store.owner));
+            (!world.store.cuts.all.is_empty(), has_claim)
+        });
         if is_unclean {
             self.converge()?;
         }
         let waits = is_unclean || !has_cut || self.machine.odds(1, 3);
+        if waits && !may_take {
+            self.world(|world| world.store.recover());
+        }
         let awaited = waits.then(|| self.await_cut()).transpose()?;
-        self.machine.copy_bucket();
-        let store = self.world(|world| world.store.clone());
+        self.lose_cluster();
+        let store = self.machine.store.borrow().clone();
         let cuts = &store.cuts;
         self.converge()?;
         let mut original = self.world(audit::read)?;
         for cut in cuts.all.values().filter(|_| !is_unclean) {
             self.world(|world| is_atomic(world, cut, &original))?;
         }
-        let oldest = cuts.all.values().find(|cut| cuts.named.contains(&cut.header.id.key()));
-        let goes_back = !waits && self.machine.odds(1, 4);
-        let older = oldest.filter(|cut| goes_back && cut.is_within(&cuts.named));
-        let cut = self.restore_point(&store, older.map(|cut| cut.header.taken_ms))?;
-        let least = older.map(|cut| cut.header.id).or(cuts.all.keys().next_back().copied());
-        if Some(cut.header.id) < least {
+        let mut kept = cuts.all.values().filter(|cut| cuts.named.contains(&cut.header.id.key()));
+        let goes_back = !waits && self.machine.odds(1, 4) && !self.has_losses();
+        let older = kept.clone().next().filter(|cut| goes_back && cut.is_within(&cuts.named));
+        let until_ms = older.map(|cut| cut.header.taken_ms);
+        let is_readable = |cut: &&Arc<Cut>| !store.losses.is_lost(&cut.header.id.key());
+        let has_point = kept.clone().any(|cut| is_readable(&cut));
+        let Some((cut, skips_damage)) = self.restore_point(&store, until_ms, has_point)? else {
+            self.world(|world| world.looks.entry(RESTORED).or_default().excuses(true));
+            return Ok(());
+        };
+        let is_whole = |cut: &Cut| cut.is_within(&cuts.named) && !cut.has_lost(&store);
+        let newest = kept.rfind(|cut| is_readable(cut) && (skips_damage || is_whole(cut)));
+        let least = older.or(newest).map(|cut| cut.header.id);
+        // A tool cannot choose a point that no listing shows.
+        if Some(cut.header.id) < least && self.machine.false_listings.get() == 0 {
             return Err(failure(format!("{:?} was restored, not {least:?}", cut.header.id)));
         }
+        let is_newest = cuts.all.keys().next_back() <= Some(&cut.header.id);
+        if is_unclean && !is_newest {
+            // Its records may be of a log that an election has replaced.
+            self.world(|world| world.looks.entry(RESTORED).or_default().excuses(true));
+            return Ok(());
+        }
         let earlier = cuts.promises.range(..cut.header.id).next_back().map(|(_, p)| (**p).clone());
-        let mut promise = awaited.or(earlier).unwrap_or_default();
+        let mut promise = awaited.filter(|_| is_newest).or(earlier).unwrap_or_default();
+        self.check_late_return()?;
         let restored = self.serve()?;
+        for (place, entry) in &cut.index {
+            if let Some(log) = original.get_mut(place) {
+                log.holes = holes(&store, *place, entry);
+                log.roll_back(entry);
+            }
+        }
+        let end_of = |place| cut.index.get(&place).map_or(0, |entry| entry.position.end.0);
+        self.check_losses_reported(&original, &restored, &end_of)?;
         self.world(|world| {
             promise.confine(world, &cut, &mut original);
             audit::has_outcomes_of(&cut, &original, &restored)?;
@@ -59,15 +94,15 @@ impl Trial<'_> {
     /// A broker that has taken the store over removes what it does not need. Any other changes
     /// nothing in a store that has an owner.
     pub(super) fn check_store(&self, restored: &mut World) -> Result<(), Failure> {
-        let before = self.machine.bucket.borrow();
+        let before = self.machine.store.borrow();
         if self.access != Access::ReadOnly {
             return restored.audit_store();
         }
-        if !before.objects.contains_key(&Owner::key(1)) {
+        if before.stored(&Owner::key(1)).is_none() {
             return Ok(());
         }
         restored.pause(500 * MS)?;
-        let is_same = restored.store.bucket == *before;
+        let is_same = restored.store.bucket == before.bucket;
         is_same.then_some(()).ok_or_else(|| failure("a copy has changed its source's store"))
     }
 
@@ -85,28 +120,68 @@ impl Trial<'_> {
         })
     }
 
-    /// Restores until the target is complete. Returns the cut that the restore has chosen.
-    fn restore_point(&mut self, store: &Store, until_ms: Option<i64>) -> Result<Cut, Failure> {
+    /// Restores until the target is complete, and does what the errors advise. Returns the cut that
+    /// the restore has chosen, and whether it has skipped damage; `None` if every point is lost.
+    fn restore_point(
+        &mut self,
+        store: &Store,
+        until_ms: Option<i64>,
+        has_point: bool,
+    ) -> Result<Option<(Cut, bool)>, Failure> {
         let all = [Access::ReadOnly, Access::TakeOver, Access::Force];
-        self.access = all[self.machine.below(3) as usize];
-        let (target, before) = (super::target(), self.machine.bucket.borrow().clone());
-        let tool = || restore::from_store(&self.machine, until_ms, &target, self.access).map(drop);
-        let has = |name| self.machine.files.stat(&Path::new(TARGET).join(name)).is_ok();
-        let mut mishaps = self.machine.below(3);
-        while let Some((error, is_explained)) = self.attempt(mishaps > 0, &tool)? {
+        let drawn = all[self.machine.below(3) as usize];
+        self.access = self.faults().and_then(|faults| faults.access).unwrap_or(drawn);
+        let plan = |machine: &Machine<'_>, target: &Target, access| {
+            Plan::from_store(machine, until_ms, target, access)
+        };
+        self.begin_restore(&|to, access| plan(&self.machine, to, access))?;
+        let (mut target, mut mishaps) = (super::target(), self.machine.below(3));
+        loop {
+            let tool = || self.execute(&|to, access| plan(&self.machine, to, access), &target);
+            let Some((error, is_explained)) = self.attempt(mishaps > 0, &tool)? else { break };
+            let has = |name| self.machine.files.stat(&Path::new(TARGET).join(name)).is_ok();
             if has("checkpoint/current") && !has(INCOMPLETE) {
                 break;
-            } else if !is_explained {
+            } else if is_explained {
+                mishaps -= 1;
+            } else if self.machine.false_listings.take() > 0 {
+                continue;
+            } else if self.insists(&error) {
+                self.access = Access::Force;
+            } else if error.contains("--skip-damaged") && self.has_losses() && !target.skip_damaged
+            {
+                target.skip_damaged = true;
+            } else if !has_point && self.has_losses() {
+                return Ok(None);
+            } else {
                 return Err(failure(format!("the restore from the store failed: {error}")));
             }
-            mishaps -= 1;
         }
-        if self.access == Access::ReadOnly && *self.machine.bucket.borrow() != before {
+        if self.access == Access::ReadOnly && self.machine.store.borrow().bucket != store.bucket {
             return Err(failure("a read-only restore has changed the store"));
         }
-        let id: CutId = self.machine.last_cut.get().expect("it has read one");
-        Ok(Cut::read(store, id).expect("it was restored"))
+        let id = self.announced.borrow().point.expect("its source is a store");
+        Ok(Some((Cut::read(store, id).expect("it was restored"), target.skip_damaged)))
     }
+}
+
+/// The offsets of an entry that none of its intact objects has.
+fn holes(store: &Store, place: PartitionId, entry: &CutEntry) -> Vec<Range<u64>> {
+    let (mut holes, mut at) = (Vec::new(), entry.manifest.start.0);
+    for (key, chunk) in entry.objects(place) {
+        if store.bucket.objects.contains_key(&key) && !store.losses.is_lost(&key) {
+            holes.push(at..chunk.name.base.0);
+            at = chunk.next.0.max(at);
+        }
+    }
+    holes.push(at..entry.position.end.0.max(entry.manifest.end.0));
+    // What the point does not name at all is not lost by a fault.
+    let is_named = |offset: u64| {
+        let mut chunks = entry.manifest.chunks.iter().chain(&entry.tail);
+        chunks.any(|chunk| (chunk.name.base.0..chunk.next.0).contains(&offset))
+    };
+    holes.retain(|hole| !hole.is_empty() && (is_named(hole.start) || is_named(hole.end - 1)));
+    holes
 }
 
 /// A cut has the markers of a committed transaction in all its partitions, or in none.
@@ -118,7 +193,8 @@ fn is_atomic(world: &World, cut: &Cut, original: &Logs) -> Result<(), Failure> {
         let written = world.ledger.transactions.logs.get(&(log.name.clone(), key.1));
         for (offset, transaction) in written.into_iter().flat_map(|log| &log.records) {
             let Some(marker) = log.commit_marker(*offset as u64) else { continue };
-            let is_within = marker < entry.position.end.0;
+            let is_within =
+                marker < entry.position.end.0 && !log.is_rolled_back(entry, *offset as u64);
             if *seen.entry(transaction).or_insert(is_within) != is_within {
                 let id = cut.header.id;
                 return Err(failure(format!("{id:?} splits the transaction {transaction:?}")));

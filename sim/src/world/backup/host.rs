@@ -6,17 +6,16 @@ use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::load::wire;
-use crate::store::{Bucket, error};
+use crate::store::error;
 use crate::world::audit::CLOSED;
-use crate::world::store::Trouble;
+use crate::world::store::{Store, Trouble};
 use crate::world::{Death, World};
 use anyhow::{Result, anyhow, ensure};
 use sordini_backup::cluster::{Cluster, Connection, Transient};
 use sordini_backup::disk::{Disk, File, Guard, Lock, Mode, Stat};
 use sordini_backup::host::{Claim, Course, Host, Job, Total};
 use sordini_backup::{CHECKPOINT_REQUEST, FORMAT_FILE, INCOMPLETE};
-use sordini_core::metadata::remote::CutId;
-use sordini_core::seam::store::{StoreErrorKind, StoreRequest, StoreResult};
+use sordini_core::seam::store::{StoreErrorKind, StoreOk, StoreRequest, StoreResult};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::fetch::{FetchRequest, FetchResponse};
@@ -53,9 +52,15 @@ pub struct Machine<'a> {
     /// The number after which the tool is, perhaps while it has paused commits.
     pub die_after: Cell<Option<u64>>,
     /// The object store, as the cluster has left it.
-    pub bucket: RefCell<Bucket>,
-    /// The cut whose object was read last.
-    pub last_cut: Cell<Option<CutId>>,
+    pub store: RefCell<Store>,
+    /// A cluster that writes to it while a tool waits.
+    pub old_cluster: RefCell<Option<World>>,
+    /// The share of listings that are falsely empty, in percent.
+    pub false_listings: Cell<u64>,
+    /// How long tools have waited since the world stopped going on with them.
+    detached: Cell<Option<Nanos>>,
+    /// How far the wall clock is ahead, ms.
+    ahead_ms: Cell<i64>,
     /// The requests to the store that have failed in a row.
     store_failures: Cell<u32>,
     deadline: Cell<Nanos>,
@@ -66,9 +71,11 @@ pub struct Machine<'a> {
 impl<'a> Machine<'a> {
     pub fn new(world: &'a mut World, files: Files, chance: Chance) -> Machine<'a> {
         let (deadline, chance) = (Cell::new(world.now + PATIENCE), RefCell::new(chance));
+        let store = RefCell::new(world.store.clone());
         let (world, failure) = (RefCell::new(world), RefCell::default());
         let (kill_after, die_after) = (Cell::default(), Cell::default());
-        let (begun, bucket, last_cut, store_failures) = Default::default();
+        let (begun, old_cluster, false_listings, detached, ahead_ms, store_failures) =
+            Default::default();
         Machine {
             world,
             files,
@@ -76,8 +83,11 @@ impl<'a> Machine<'a> {
             failure,
             kill_after,
             die_after,
-            bucket,
-            last_cut,
+            store,
+            old_cluster,
+            false_listings,
+            detached,
+            ahead_ms,
             store_failures,
             deadline,
             begun,
@@ -98,9 +108,29 @@ impl<'a> Machine<'a> {
         world.clients.iter_mut().for_each(|client| client.making = false);
     }
 
-    /// The cluster is lost, as far as the tools can tell from its object store.
-    pub fn copy_bucket(&self) {
-        self.bucket.replace(self.world.borrow().store.bucket.clone());
+    /// The world has been read, and need not go on while a tool watches the store for minutes.
+    pub fn detach(&self, ahead_ms: i64) {
+        self.detached.set(Some(0));
+        self.ahead_ms.set(ahead_ms);
+    }
+
+    /// Lets only the old cluster go on, if there is one.
+    pub fn pass_detached(&self, time: Nanos) {
+        self.detached.update(|waited| waited.map(|waited| waited + time));
+        let Some(old) = &mut *self.old_cluster.borrow_mut() else { return };
+        let bucket = &mut self.store.borrow_mut().bucket;
+        std::mem::swap(bucket, &mut old.store.bucket);
+        if self.failure.borrow().is_none()
+            && let Err(found) = old.pause(time)
+        {
+            self.fail(super::failure(format!("the old cluster: {found}")));
+        }
+        std::mem::swap(bucket, &mut old.store.bucket);
+    }
+
+    /// What a clock that is right shows, ms.
+    pub fn wall_ms(&self) -> i64 {
+        self.world.borrow().wall_ms() + (self.detached.get().unwrap_or(0) / MS) as i64
     }
 
     /// A tool is started.
@@ -212,15 +242,18 @@ impl Host for Machine<'_> {
     }
 
     fn now_ms(&self) -> i64 {
-        self.world.borrow().wall_ms()
+        self.wall_ms() + self.ahead_ms.get()
     }
 
     fn elapsed(&self) -> Duration {
-        Duration::from_nanos(self.world.borrow().now)
+        Duration::from_nanos(self.world.borrow().now + self.detached.get().unwrap_or(0))
     }
 
     fn sleep(&self, time: Duration) {
-        self.pass(time.as_nanos() as Nanos);
+        match self.detached.get() {
+            Some(_) => self.pass_detached(time.as_nanos() as Nanos),
+            None => self.pass(time.as_nanos() as Nanos),
+        }
     }
 
     fn random(&self) -> Result<[u8; 16]> {
@@ -246,8 +279,9 @@ impl Host for Machine<'_> {
         if self.files.stat(Path::new("/")).is_err() {
             return error(StoreErrorKind::Unknown, "the tool was killed");
         }
-        if let StoreRequest::Get { key, .. } = &request {
-            self.last_cut.set(CutId::parse(key).or(self.last_cut.get()));
+        let percent = self.false_listings.get();
+        if matches!(request, StoreRequest::List { .. }) && percent > 0 && self.odds(percent, 100) {
+            return Ok(StoreOk::Keys { keys: Vec::new(), has_more: false });
         }
         let fails = self.store_failures.get() < STORE_FAILURES_MAX && self.odds(1, 8);
         self.store_failures.update(|count| if fails { count + 1 } else { 0 });
@@ -262,7 +296,7 @@ impl Host for Machine<'_> {
         if trouble == Some(Trouble::Refused) {
             return error(StoreErrorKind::Refused, "injected 503 Slow Down");
         }
-        let result = self.bucket.borrow_mut().apply(&request);
+        let result = self.store.borrow_mut().bucket.apply(&request);
         self.world.borrow_mut().store.distort(result, trouble)
     }
 

@@ -10,6 +10,7 @@ mod bucket;
 mod disk;
 mod host;
 mod sources;
+mod takeover;
 
 use super::audit::PATIENCE;
 use super::{Actor, Kind, World};
@@ -26,13 +27,15 @@ use disk::{Contents, Files, Mishap, Trap};
 use host::{Client, LIVE, Machine};
 use sordini_backup::disk::Disk;
 use sordini_backup::import::{self, Target};
-use sordini_backup::restore::{self, Access, Point};
+use sordini_backup::restore::{Access, Plan, Point};
 use sordini_backup::{FORMAT_FILE, INCOMPLETE, cluster, single};
 use sordini_btree::BTreeSet;
 use sources::Sources;
+use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use takeover::Announced;
 
 /// The new data directory.
 const TARGET: &str = "/new";
@@ -78,9 +81,9 @@ impl World {
         let folding = if chance.odds(1, 4) { vec!["backup", "new"] } else { Vec::new() };
         let files = Files::new(folding, self.wall_ms());
         let machine = Machine::new(&mut fork, files, chance);
-        if let Err(failure) =
-            (Trial { machine, tool, access: Access::ReadOnly, kept: Vec::new() }).run()
-        {
+        let (kept, old, announced) = Default::default();
+        let trial = Trial { machine, tool, access: Access::ReadOnly, kept, old, announced };
+        if let Err(failure) = trial.run() {
             *self = fork;
             return Err(failure);
         }
@@ -106,6 +109,9 @@ struct Trial<'a> {
     access: Access,
     /// Directories that no tool may change, with their files.
     kept: Vec<(PathBuf, Contents)>,
+    /// The cluster as it was when it was lost, if it comes back.
+    old: Option<World>,
+    announced: RefCell<Announced>,
 }
 
 impl Trial<'_> {
@@ -126,10 +132,14 @@ impl Trial<'_> {
         let is_unclean = self.world(|world| world.scenario.text.contains("unclean"));
         let mut promise = self.world(|world| Promise::of(world));
         self.world(World::heal);
+        let age = self.faults().filter(|_| !is_unclean).map_or(0, |faults| faults.age);
+        if matches!(self.tool, Tool::Backup | Tool::Import) {
+            self.world(|world| world.store.recover());
+        }
         let is_level = match self.tool {
             Tool::Bucket => return self.restore_bucket(is_unclean),
             Tool::Import => true,
-            Tool::Restore => is_unclean || self.machine.odds(1, 3),
+            Tool::Restore => is_unclean || age == 0 && self.machine.odds(1, 3),
             Tool::Backup | Tool::BackupData => is_unclean,
         };
         if is_level {
@@ -145,17 +155,25 @@ impl Trial<'_> {
             Tool::Restore => self.machine.copy_nodes(is_level),
             _ => self.back_up(&mut promise, !is_level)?,
         };
-        self.machine.copy_bucket();
+        if age > 0 {
+            self.age_the_copy(age)?;
+        }
+        self.lose_cluster();
         // Chunks may have expired since a backup, which only a takeover finds out.
         if self.is_tiered()
             && (self.tool == Tool::BackupData
+                || age > 0
                 || self.tool == Tool::Restore && self.machine.odds(1, 2))
         {
             self.access = Access::Force;
         }
+        self.access = self.faults().and_then(|faults| faults.access).unwrap_or(self.access);
         self.converge()?;
-        let original = self.world(audit::read)?;
-        let Some(excuses) = self.restore(sources, &original, &promise)? else { return Ok(()) };
+        let mut original = self.world(audit::read)?;
+        let is_current = is_level && !is_unclean;
+        let Some(excuses) = self.restore(sources, (&original, &promise), is_current)? else {
+            return Ok(());
+        };
         for (dir, before) in &self.kept {
             let now = self.machine.files.contents(dir);
             if let Some(file) =
@@ -164,7 +182,18 @@ impl Trial<'_> {
                 return Err(failure(format!("a tool has changed {}", dir.join(file).display())));
             }
         }
+        self.check_late_return()?;
         let restored = self.serve()?;
+        for (place, log) in &mut original {
+            log.holes = self.machine.store.borrow().losses.offsets(*place);
+        }
+        if self.access == Access::TakeOver && !is_unclean && excuses.lossy.is_none() {
+            self.check_nothing_later(&original, &restored)?;
+        }
+        if excuses.lossy.is_none() {
+            let end_of = |place| promise.end(place, &original[&place]);
+            self.check_losses_reported(&original, &restored, &end_of)?;
+        }
         self.world(|world| {
             promise.check(
                 (&original, &restored),
@@ -303,12 +332,12 @@ impl Trial<'_> {
     }
 
     /// Restores or imports until the target is complete, and does what the errors advise. `None`
-    /// if there is nothing to restore.
+    /// if there is nothing to restore. `is_current` says that the store has no later records.
     fn restore(
         &mut self,
         sources: Sources,
-        original: &Logs,
-        promise: &Promise,
+        (original, promise): (&Logs, &Promise),
+        is_current: bool,
     ) -> Result<Option<Excuses>, Failure> {
         let Sources { mut dirs, segments } = sources;
         let damage = self.machine.odds(2, 3).then(|| self.machine.damage(&segments)).flatten();
@@ -316,13 +345,19 @@ impl Trial<'_> {
         dirs.iter().for_each(|dir| self.keep(dir.clone()));
         let mut target = target();
         let mut mishaps = self.machine.below(3);
+        let plan = |machine: &Machine<'_>, dirs: &[PathBuf], target: &Target, access| {
+            Plan::from_dirs(machine, dirs, &Point::default(), target, access)
+        };
+        self.begin_restore(&|target, access| plan(&self.machine, &dirs, target, access))?;
+        // The chunks of a nested cluster look like tails.
+        let is_tail = |key: &String| crate::store::objects::Kind::Tail.has(key);
+        let has_foreign_tails = self.machine.store.borrow().foreign.iter().any(is_tail);
+        let may_be_later =
+            !is_current || damage.is_some() || self.has_losses() || has_foreign_tails;
         loop {
             let tool = || match self.tool {
                 Tool::Import => import::run(&self.machine, &dirs, &target).map(drop),
-                _ => {
-                    restore::run_with(&self.machine, &dirs, &Point::default(), &target, self.access)
-                        .map(drop)
-                }
+                _ => self.execute(&|to, access| plan(&self.machine, &dirs, to, access), &target),
             };
             let Some((error, is_explained)) = self.attempt(mishaps > 0, &tool)? else { break };
             let has = |name| self.machine.files.stat(&target.data.join(name)).is_ok();
@@ -333,6 +368,19 @@ impl Trial<'_> {
                 break; // a broker would start from it, so it must be complete
             } else if is_explained {
                 mishaps -= 1;
+            } else if self.machine.false_listings.take() > 0 {
+                continue;
+            } else if error.contains("--force and --skip-damaged")
+                && self.has_losses()
+                && (self.access, target.skip_damaged) != (Access::Force, true)
+            {
+                (self.access, target.skip_damaged) = (Access::Force, true);
+            } else if self.insists(&error)
+                || error.contains("up with --force")
+                    && may_be_later
+                    && self.access == Access::TakeOver
+            {
+                self.access = Access::Force;
             } else if error.contains("--skip-damaged") && harmful.is_some() && !target.skip_damaged
             {
                 target.skip_damaged = true;
@@ -369,7 +417,7 @@ impl Trial<'_> {
                 files.push((path, bytes as Arc<dyn Base>));
             }
         }
-        let (seed, wall_ms) = self.world(|world| (world.seed, world.wall_ms()));
+        let (seed, wall_ms) = (self.world(|world| world.seed), self.machine.wall_ms());
         let image = Image { dirs: dirs.into_iter().collect(), files, wall_ms, held: Held::new() };
         let mut text = RESTORED_BROKER.to_owned();
         if self.is_tiered() {
@@ -379,10 +427,18 @@ impl Trial<'_> {
         }
         let scenario = Scenario::parse("", &text).and_then(|s| s.on(Arc::new(image)));
         let mut world = World::new(seed, Arc::new(scenario.expect("a scenario")));
-        world.store.bucket = self.machine.bucket.borrow().clone();
-        world.store.foreign = self.world(|original| original.store.foreign.clone());
+        world.store.inherit(&self.machine.store.borrow());
+        for (place, offsets) in &self.announced.borrow().lost {
+            world.store.losses.inherit(*place, offsets.clone());
+        }
+        if self.world(|original| original.story.is_some()) {
+            world.begin_story();
+        }
         let logs = world.recover().and_then(|()| audit::read(&mut world));
         let logs = logs.and_then(|logs| self.check_store(&mut world).map(|()| logs));
+        for line in world.story.into_iter().flatten().filter(|_| logs.is_err()) {
+            self.world(|original| tell(original, || format!("restored: {line}")));
+        }
         logs.map_err(|found| failure(format!("the restored broker: {found}")))
     }
 }

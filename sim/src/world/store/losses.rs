@@ -102,6 +102,18 @@ impl Losses {
         true
     }
 
+    /// The offsets of a partition's objects that were lost at some time.
+    pub fn offsets(&self, place: PartitionId) -> Vec<Range<u64>> {
+        let own = self.records.values().filter(|lost| lost.place == place);
+        own.map(|lost| lost.offsets.clone()).collect()
+    }
+
+    /// A restore has given offsets up. Whether it was right to is checked with its result.
+    pub(in crate::world) fn inherit(&mut self, place: PartitionId, offsets: Range<u64>) {
+        let name = format!("{place:?} {offsets:?}");
+        self.records.insert(name, LostRecords { place, offsets, fails_until: None });
+    }
+
     pub(super) fn begin(&mut self, key: &str, original: Bytes) {
         if let Some((place, offsets)) = objects::offsets(key, &original) {
             let records = LostRecords { place, offsets, fails_until: None };
@@ -114,9 +126,9 @@ impl Losses {
         self.originals.remove(key)
     }
 
-    /// A node has read an object, and may remember a failure until then.
-    pub(super) fn on_read(&mut self, key: &str, until: Nanos) {
-        if let Some(lost) = self.records.get_mut(key).filter(|_| self.originals.contains_key(key)) {
+    /// A node has failed to read an object, and may remember that until then.
+    pub(super) fn on_failed_read(&mut self, key: &str, until: Nanos) {
+        if let Some(lost) = self.records.get_mut(key) {
             lost.fails_until = Some(until);
         }
     }
