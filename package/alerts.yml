@@ -138,7 +138,43 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} does not see its cluster's claim, and uploads nothing"
-          description: Its log says whether the object store is unreachable or the wrong one.
+          description: "`sordini store status` names the cause and the remedy."
+
+      - alert: SordiniStoreKeysMissing
+        # Only while another node of the cluster uses the store.
+        expr: |
+          sordini_remote_state{state=~"disabled|read_only"} == 1
+          and on (job) sordini_remote_owns_store
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot upload, since it lacks the other nodes' settings"
+          description: Give it the same remote.log.storage.* keys, and restart it.
+
+      - alert: SordiniChunksLost
+        # Only the controller reports it, and the controller can change.
+        expr: max by (job) (sordini_remote_findings{kind="lost_chunk"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} chunks are missing or corrupt in the object store"
+          description: "`sordini store status` lists them. Put them back, or skip them."
+
+      - alert: SordiniRecoveryPointIncomplete
+        expr: max by (job) (sordini_remote_findings{kind="stale_partition"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The newest recovery point lacks recent records of {{ $value }} partitions"
+          description: "`sordini store status` names them, with the cause."
+
+      - alert: SordiniStoreLeftOver
+        expr: max by (job) (sordini_remote_left_over_objects) > 0
+        for: 7d
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $value }} objects are left over in the object store"
+          description: Retention does not apply to them. Delete them with `sordini store clean`.
 
       - alert: SordiniStoreErrors
         # S3 fails a few requests in normal operation.

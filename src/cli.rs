@@ -92,6 +92,9 @@ enum Command {
     /// Restore a backup, a bucket or a surviving node, optionally to an earlier state
     #[command(after_help = RESTORE_EXAMPLES)]
     Restore(backup::restore::RestoreArgs),
+    /// Show, move and clean the object store of a cluster with tiered storage
+    #[command(subcommand, after_help = crate::store::EXAMPLES)]
+    Store(crate::store::StoreCommand),
     /// Import the topics, records and consumer groups of a stopped Kafka node
     #[command(after_help = IMPORT_EXAMPLES)]
     Import(import::ImportArgs),
@@ -158,6 +161,7 @@ impl Cli {
             Command::Check(args) => check::run(&args),
             Command::Backup(args) => backup::run(&args),
             Command::Restore(args) => backup::restore::run(&args),
+            Command::Store(command) => crate::store::run(&command),
             Command::Import(args) => import::run(&args),
             Command::ExportGroups(args) => export::run(&args),
             #[cfg(feature = "sim")]

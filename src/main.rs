@@ -16,6 +16,7 @@
 //! | [`export`] | the groups of a stopped broker, for Kafka |
 //! | [`private`] | file modes of what those commands write |
 //! | [`sim`] | the simulator: scenarios, swarms, replays |
+//! | [`store`] | the object store of a running cluster |
 //! | [`health`] | whether a broker answers |
 //! | [`interrupt`] | Ctrl-C in the middle of long work |
 //! | [`output`] | tables, sizes and progress as people see them |
@@ -34,6 +35,7 @@ mod build;
 mod check;
 mod cli;
 mod cluster;
+mod confirm;
 mod connect;
 mod consume;
 mod cpu;
@@ -52,6 +54,7 @@ mod produce;
 mod serve;
 #[cfg(feature = "sim")]
 mod sim;
+mod store;
 #[cfg(feature = "test-broker")]
 mod test_broker;
 mod topic;

@@ -9,6 +9,7 @@ use crate::readiness::Gate;
 pub use crate::stages::Stages;
 use crate::stages::{CommitTimes, Sampler};
 use sordini_core::Shard;
+use sordini_core::base::store_status::StoreStatus;
 use sordini_core::counts::Times;
 use sordini_core::report::{ClientMetricsRow, Place, Row};
 use sordini_core::seam::{
@@ -38,6 +39,8 @@ pub struct Report {
     pieces: Vec<Vec<Row>>,
     /// What is requested of each client that has a row of metrics, by its instance ID.
     requested: BTreeMap<[u8; 16], Arc<[String]>>,
+    /// The node's view of the object store; only in a whole report.
+    store: StoreStatus,
     /// Latencies of journal commits since the start.
     pub syncs: Times,
     /// Where the time of Produce requests went.
@@ -85,6 +88,11 @@ impl Report {
     /// The prefixes of the metrics that subscriptions request of a client, or `*` for all.
     pub fn requested_metrics(&self, client: &ClientMetricsRow) -> &[String] {
         self.requested.get(&client.instance.0).map_or(&[], |prefixes| prefixes)
+    }
+
+    /// The node's view of the object store, without the corrupt records of its replicas.
+    pub fn store_status(&self) -> &StoreStatus {
+        &self.store
     }
 
     /// All rows; the first is the broker.
@@ -311,6 +319,9 @@ impl<M: HasShard> Reporting<M> {
         if *place == Place::End || !pending.whole {
             let (pending, mut report, _) = self.open.take().expect("just seen");
             (report.syncs, report.events) = (self.syncs.clone(), self.events);
+            if pending.whole {
+                report.store = self.machine.shard().node().store_status(now.mono);
+            }
             report.stages = self.sampler.stages();
             let oldest = self.groups.front().map(|(_, since)| now.mono - *since);
             report.pending_sync = oldest.unwrap_or_default();

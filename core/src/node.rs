@@ -14,6 +14,7 @@ mod peers;
 mod replication;
 mod shares;
 mod state;
+mod store_status;
 mod tiering;
 
 pub use crate::context::{RequestContext, Stage, Ticket, TurnContext};

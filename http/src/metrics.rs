@@ -154,6 +154,7 @@ pub fn page(
     stages(&mut text, &report.stages);
     logs(&mut text, broker, &partitions);
     remote::write(&mut text, broker, &partitions);
+    remote::status(&mut text, report.store_status());
     of_groups(&mut text, &groups.collect::<Vec<_>>(), &offsets.collect::<Vec<_>>());
     text.one("sordini_ready", "gauge", "1 while the broker is ready.", u8::from(is_ready));
     cluster::write(&mut text, broker, report);

@@ -6,16 +6,17 @@ use super::status::NAMED_MAX;
 use super::status::survey::{self, Configs};
 use crate::cli::BrokerArg;
 use crate::output::{count, json_text, print, visible};
+use crate::store;
+use crate::store::issues::{Issue, Issues, judge};
 use anyhow::{Result, ensure};
 use clap::Args;
-use rules::Problem;
 use serde_json::json;
 use std::time::{Duration, Instant};
 
 /// For the help text.
 pub const EXAMPLES: &str = "\
 Examples:
-  sordini cluster check                          name what is down or under-replicated
+  sordini cluster check                          name what is down, under-replicated or lost
   sordini cluster check --wait 300               wait until a restarted node has caught up
   sordini cluster check --can-stop 2 --wait 300  wait until node 2 can be stopped safely";
 
@@ -43,29 +44,34 @@ pub struct CheckArgs {
 
 /// Runs the command. It fails if the check does.
 pub fn run(args: &CheckArgs) -> Result<()> {
-    let problems = wait(args)?;
+    let Issues { problems, warnings } = wait(args)?;
     let (passed, failed) = match args.can_stop {
         Some(id) => (format!("node {id} can be stopped"), format!("node {id} cannot be stopped")),
         None => ("the cluster is healthy".into(), "the cluster is not healthy".into()),
     };
+    if !args.json {
+        eprint!("{}", text("sordini: warning: ", &warnings));
+    }
     let printed = print(&match (args.json, problems.is_empty()) {
-        (true, ok) => json_text(json!({ "ok": ok, "problems": problems })),
+        (true, ok) => json_text(json!({ "ok": ok, "problems": problems, "warnings": warnings })),
         (false, true) => format!("{passed}\n"),
-        (false, false) => text(&problems),
+        (false, false) => text("", &problems),
     });
     // First, since a closed pipe would end the program with exit code 0.
     ensure!(problems.is_empty(), "{failed}: {}", count(problems.len() as u64, "problem"));
     Ok(printed?)
 }
 
-/// The problems of the first check that has none, or of the last one.
-fn wait(args: &CheckArgs) -> Result<Vec<Problem>> {
+/// The result of the first check that has no problems, or of the last one.
+fn wait(args: &CheckArgs) -> Result<Issues> {
     let (until, mut is_announced) = (Instant::now() + Duration::from_secs(args.wait.into()), false);
     loop {
         let found = check(args);
         let is_over = Instant::now() + POLL_INTERVAL >= until;
         let why = match &found {
-            Ok(problems) if !is_over && !problems.is_empty() => problems[0].message.clone(),
+            Ok(found) if !is_over && !found.problems.is_empty() => {
+                found.problems[0].message.clone()
+            }
             Err(error) if !is_over && sordini_client::is_disconnected(error) => error.to_string(),
             _ => return found,
         };
@@ -76,16 +82,30 @@ fn wait(args: &CheckArgs) -> Result<Vec<Problem>> {
     }
 }
 
-fn check(args: &CheckArgs) -> Result<Vec<Problem>> {
+fn check(args: &CheckArgs) -> Result<Issues> {
     let survey = survey::take(&args.broker, Configs::Read)?;
-    let Some(id) = args.can_stop else { return Ok(rules::health(&survey)) };
-    let known: Vec<i32> = survey.nodes.keys().copied().collect();
-    ensure!(known.contains(&id), "there is no node {id}; the nodes are {known:?}");
-    Ok(rules::stop(&survey, id, args.allow_unavoidable))
+    if let Some(id) = args.can_stop {
+        let known: Vec<i32> = survey.nodes.keys().copied().collect();
+        ensure!(known.contains(&id), "there is no node {id}; the nodes are {known:?}");
+        let problems = rules::stop(&survey, id, args.allow_unavoidable);
+        return Ok(Issues { problems, warnings: Vec::new() });
+    }
+    let mut issues = match survey.controller {
+        Some(_) => {
+            let mut cluster = args.broker.connect()?;
+            judge(&cluster.with_retries(args.broker.timeout(), store::survey::take)?)
+        }
+        None => Issues::default(),
+    };
+    issues.problems.splice(..0, rules::health(&survey));
+    issues.warnings.extend(rules::single_replicas(&survey));
+    Ok(issues)
 }
 
-fn text(problems: &[Problem]) -> String {
-    let named = problems.iter().take(NAMED_MAX).map(|problem| visible(&problem.message) + "\n");
-    let more = problems.len().saturating_sub(NAMED_MAX);
-    named.chain((more > 0).then(|| format!("and {more} more; --json lists all\n"))).collect()
+fn text(prefix: &str, issues: &[Issue]) -> String {
+    let mut rows = rules::fold(issues);
+    if let more @ 1.. = rows.len().saturating_sub(NAMED_MAX) {
+        rows.splice(NAMED_MAX.., [format!("and {more} more; --json lists all")]);
+    }
+    rows.iter().map(|row| format!("{prefix}{}\n", visible(row))).collect()
 }

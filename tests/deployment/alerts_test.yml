@@ -364,3 +364,45 @@ tests:
         eval_time: 35m
         exp_samples:
           - {labels: '{alertname="SordiniStoreCorruption"}', value: 1}
+
+  - name: a node lacks the keys of the store, but a cluster that has turned it off is fine
+    interval: 1m
+    input_series:
+      - series: sordini_remote_state{job="s", instance="a", state="disabled"}
+        values: 1x40
+      - series: sordini_remote_owns_store{job="s", instance="b"}
+        values: 1x40
+      - series: sordini_remote_state{job="off", instance="c", state="disabled"}
+        values: 1x40
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="SordiniStoreKeysMissing"}', value: 1}
+
+  - name: a chunk is lost, a partition is stale and objects are left over
+    interval: 1m
+    input_series:
+      - series: sordini_remote_findings{job="s", instance="a", kind="lost_chunk"}
+        values: 1x40
+      - series: sordini_remote_findings{job="s", instance="a", kind="stale_partition"}
+        values: 2x40
+      - series: sordini_remote_left_over_objects{job="s", instance="a"}
+        values: 9x40
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="SordiniChunksLost"}', value: 1}
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="SordiniChunksLost"}', value: 1}
+          - {labels: '{alertname="SordiniRecoveryPointIncomplete"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="pending"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="SordiniStoreLeftOver"}', value: 1}

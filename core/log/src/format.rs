@@ -89,7 +89,10 @@ pub const FORMATS: &[Format] = &[
         (Part::Record(52), 0),
     ] },
     // Written only from feature level 4 on, as are further keys of group configs.
-    Format { released: None, parts: &[(Part::ShareWindow, 1)] },
+    Format { released: None, parts: &[
+        (Part::ShareWindow, 1),
+        (Part::Section(section::METADATA), 5), (Part::Record(53), 0),
+    ] },
 ];
 
 /// Number of the newest format.

@@ -482,6 +482,21 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "any garbage collector that overlooks a root",
     },
     Mutant {
+        id: "O10",
+        change: "a restored cluster deletes every chunk of its predecessor that it does not list",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
+        id: "O11",
+        change: "a node uploads to any store that has the cluster's claim, also to a copy",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
+        id: "O12",
+        change: "the chunks of a cluster whose prefix is this one's cuts/ are taken for tails",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
         id: "O40",
         change: "a restore forgets the chunks before a lost tail",
         known_from: "Sordini 98035f40",

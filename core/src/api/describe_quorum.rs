@@ -5,11 +5,13 @@
 //! (KIP-853). Any log but the metadata's is unknown here.
 //!
 //! A node that has lost contact with the controller responds itself, with NOT_LEADER_OR_FOLLOWER
-//! and the voters that it knows.
+//! and the voters that it knows. With Sordini's tagged field, any node responds with its status of
+//! the object store instead.
 
 use super::refusal::Refusal;
 use super::{Stop, needs_controller};
 use crate::acl::Operation;
+use crate::base::store_status::Tagged;
 use crate::base::{Call, Condition};
 use crate::metadata::settings::elements;
 use crate::metadata::topics::METADATA_TOPIC;
@@ -51,6 +53,10 @@ pub fn handle(
             error_message: why.text(),
             ..DescribeQuorumResponse::default()
         }));
+    }
+    if <()>::from_tags(&request.unknown_tags).is_some() {
+        let unknown_tags = node.full_store_status(ctx.now.mono).to_tags();
+        return Ok(Served::now(DescribeQuorumResponse { unknown_tags, ..Default::default() }));
     }
     if !node.replicas.health.is_cut_off() {
         needs_controller(node)?;

@@ -5,12 +5,15 @@
 //! Only `sordini.version` can change; Kafka's features accept the level that they have. A request
 //! is applied completely or not at all. Rejected with INVALID_UPDATE_VERSION: downgrades, unknown
 //! features, and a level that some registered node is not known to support.
+//!
+//! A request with Sordini's tagged field is a command of `sordini store` instead.
 
 use super::api_versions::{DISABLED_FEATURES, FIXED_FEATURES, QUEUE_FEATURES};
 use super::refusal::Refusal;
 use super::{Stop, due, everywhere, needs_controller, wait_for_room};
 use crate::acl::Operation;
 use crate::base::Call;
+use crate::base::store_status::{StoreCommand, Tagged};
 use crate::metadata::draft::Admin;
 use crate::metadata::{FeatureLevel, LevelRange, NodeId};
 use crate::node::{Node, TurnContext};
@@ -36,6 +39,9 @@ pub fn handle(
     _call: Call,
     request: UpdateFeaturesRequest,
 ) -> Result<Served, Stop> {
+    if let Some(command) = StoreCommand::from_tags(&request.unknown_tags) {
+        return command_store(node, ctx, &request, command);
+    }
     let (local, peers) = (&node.local, node.peers());
     let nodes = peers.nodes().chain([local.me()]);
     let supported: Supported =
@@ -62,6 +68,26 @@ pub fn handle(
     });
     let (answer, due) = (response(&request, done).into(), Some(due(ctx, request.timeout_ms)));
     Ok(Served::Answer { answer, needs: everywhere(node, need), due })
+}
+
+/// Serves a command of `sordini store`.
+fn command_store(
+    node: &mut Node,
+    ctx: &mut TurnContext<'_>,
+    request: &UpdateFeaturesRequest,
+    command: StoreCommand,
+) -> Result<Served, Stop> {
+    if let Err(why) = Refusal::unless_cluster(node.rights(ctx), Operation::Alter) {
+        return Ok(Served::now(response(request, Err(why))));
+    }
+    needs_controller(node)?;
+    wait_for_room(node, ctx)?;
+    let (reply, needs) = node.command_store(ctx, command);
+    let answer = match reply {
+        Ok(reply) => UpdateFeaturesResponse { unknown_tags: reply.to_tags(), ..Default::default() },
+        Err(why) => response(request, Err(Refusal::invalid(why))),
+    };
+    Ok(Served::Answer { answer: answer.into(), needs, due: Some(due(ctx, request.timeout_ms)) })
 }
 
 /// The level to raise the cluster to, if the request is valid and changes it.

@@ -181,8 +181,10 @@ pub enum StoreReply {
     Clean { job: u64, points: u64, tails: u64, chunks: Vec<(String, u64)>, more: u64 },
     /// The chunk that would be, or was, skipped.
     Chunk { key: String, range: ChunkRange },
-    /// The job is complete.
+    /// The job is complete, or none is needed.
     Done,
+    /// No job can begin yet. `why` is empty if the controller is only checking its store.
+    Waiting { why: String },
 }
 
 /// Consecutive chunks of a partition.

@@ -50,6 +50,11 @@ impl RemoteSettings {
         }
     }
 
+    /// What tells this URL from others in claims and probes.
+    pub fn url_hash(&self) -> u32 {
+        crc32fast::hash(self.url.as_deref().unwrap_or_default().trim_end_matches('/').as_bytes())
+    }
+
     /// Whether this node may write to the store and delete from it.
     pub fn is_writable(&self) -> bool {
         self.is_enabled && !self.is_read_only

@@ -49,7 +49,14 @@ fn is_acceptable(metadata: &Metadata, record: &MetadataRecord) -> bool {
                 _ => true,
             }
         }
-        MetadataRecord::CutsKept { kept } => kept != metadata.kept_cuts(),
+        MetadataRecord::CutsKept { kept } => {
+            // Those from before a move are in another store.
+            let claim = metadata.store_owner().unwrap_or_default().number;
+            kept != metadata.kept_cuts() && kept.cuts.iter().all(|cut| cut.id.owner == claim)
+        }
+        MetadataRecord::Custody { change } => {
+            metadata.feature_level() >= record.level() && metadata.accepts_custody(change)
+        }
         _ => false,
     }
 }

@@ -33,6 +33,8 @@ impl FeatureLevel {
     pub const GROUP_SETTINGS: FeatureLevel = FeatureLevel(4);
     /// Merged and repaired chunks, gaps, and recovery points that lack a partition.
     pub const STORE_REPAIR: FeatureLevel = FeatureLevel(4);
+    /// Probes of the object store, signed uploads and moves; version 5 of the metadata section.
+    pub const CUSTODY: FeatureLevel = FeatureLevel(4);
     /// The highest level that this build supports. Nothing may be gated on it, because it moves.
     pub const LATEST: FeatureLevel = FeatureLevel(4);
 
@@ -168,6 +170,7 @@ impl MetadataRecord {
             ManifestUpdated { update } if matches!(update.change, Change::Replace { .. }) => {
                 FeatureLevel::STORE_REPAIR
             }
+            Custody { .. } => FeatureLevel::CUSTODY,
             StoreClaimed { .. } | ManifestUpdated { .. } | CutsKept { .. } => FeatureLevel::TIERING,
         }
     }

@@ -469,9 +469,7 @@ impl Fold for Metadata {
                     return contradiction(format!("deletion of {id}, which does not exist"));
                 };
                 self.names.remove(&topic.name);
-                for index in 0..topic.partitions.len() as i32 {
-                    self.remote.manifests.remove(&(*id, index));
-                }
+                self.drop_manifests(*id, topic.partitions.len());
                 topic.partitions.iter().for_each(|partition| self.changing.remove(partition.log));
                 if let Some(alike) = alike(&topic.name) {
                     self.alike.remove(&alike);
@@ -564,7 +562,8 @@ impl Fold for Metadata {
             }
             MetadataRecord::CutsKept { kept } => self.remote.cuts = kept.clone(),
             MetadataRecord::StoreClaimed { owner } => self.remote.owner = Some(*owner),
-            MetadataRecord::ManifestUpdated { update } => self.update_manifest(at, update)?,
+            MetadataRecord::ManifestUpdated { update } => self.apply_update(at, update)?,
+            MetadataRecord::Custody { change } => self.apply_custody(at, change)?,
             MetadataRecord::NodeJoined { node, life } => self.node_joined(*node, *life)?,
             MetadataRecord::NodeLeft { node } => self.node_left(*node)?,
             MetadataRecord::PartitionMoves { topic, partition, target } => {

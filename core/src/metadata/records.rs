@@ -13,7 +13,7 @@
 //! writer had.
 
 use super::quotas::put_quota;
-use super::remote::{KeptCuts, Owner, Update, put_owner, put_update};
+use super::remote::{CustodyChange, KeptCuts, Owner, Update, put_owner, put_update};
 use super::users::{put_credential, put_user};
 use super::{Compaction, FeatureLevel, NodeId, Resource, ResourceKind, TopicId};
 use crate::acl::{Acl, Grant, Kind, Operation, Pattern};
@@ -80,6 +80,14 @@ pub enum MetadataRecord {
     ManifestUpdated { update: Box<Update> },
     /// The controller keeps these cuts in the object store, and no others.
     CutsKept { kept: KeptCuts },
+    /// The controller has moved the cluster to another store, or has deleted chunks.
+    Custody { change: Box<CustodyChange> },
+}
+
+impl From<CustodyChange> for MetadataRecord {
+    fn from(change: CustodyChange) -> MetadataRecord {
+        MetadataRecord::Custody { change: Box::new(change) }
+    }
 }
 
 /// Why bytes are no metadata record.
@@ -150,6 +158,7 @@ const FEATURE_LEVEL_RAISED: u16 = 40;
 const STORE_CLAIMED: u16 = 50;
 const MANIFEST_UPDATED: u16 = 51;
 const CUTS_KEPT: u16 = 52;
+const CUSTODY: u16 = 53;
 
 impl MetadataRecord {
     /// The record's bytes, all of them in the newest version.
@@ -252,6 +261,10 @@ impl MetadataRecord {
                 head(&mut out, CUTS_KEPT);
                 kept.put(&mut out);
             }
+            MetadataRecord::Custody { change } => {
+                head(&mut out, CUSTODY);
+                change.put(&mut out);
+            }
             MetadataRecord::StoreClaimed { owner } => {
                 head(&mut out, STORE_CLAIMED);
                 put_owner(&mut out, *owner);
@@ -339,6 +352,7 @@ impl MetadataRecord {
             }
             (TOKEN_SET, 0) => MetadataRecord::TokenSet { token: Box::new(r.token()?) },
             (CUTS_KEPT, 0) => MetadataRecord::CutsKept { kept: r.kept_cuts()? },
+            (CUSTODY, 0) => CustodyChange::read(&mut r)?.into(),
             (STORE_CLAIMED, 0) => MetadataRecord::StoreClaimed { owner: r.owner()? },
             (MANIFEST_UPDATED, 0) => {
                 MetadataRecord::ManifestUpdated { update: Box::new(r.update()?) }

@@ -5,6 +5,7 @@
 //! conditional writes, and tells for good which unlisted objects are garbage.
 
 mod codec;
+mod custody;
 mod cut;
 mod heartbeat;
 mod keys;
@@ -14,9 +15,10 @@ mod stale;
 mod tests;
 
 pub(super) use codec::{put_manifest, put_owner, put_update};
+pub use custody::{ChunkId, CustodyChange, Fate};
 pub use cut::{CUT_PREFIX, CutEntry, CutHeader, CutId, KeptCuts, POINT_PREFIX, Position};
 pub use heartbeat::Heartbeat;
-pub use keys::{CHUNK_PREFIX, OWNER_PREFIX, partition_prefix};
+pub use keys::{CHUNK_PREFIX, OWNER_PREFIX, claim_number, partition_prefix};
 pub use stale::{Rollback, Stale, StaleCause};
 
 use super::{Metadata, MetadataRecord, PartitionId, RecordError};
@@ -32,7 +34,7 @@ pub struct Owner {
     pub cluster: u64,
     /// The highest number owns the prefix; a restore takes the next. 0 before the first claim.
     pub number: u64,
-    /// Random. It tells two buckets apart that nodes of one cluster have claimed.
+    /// It tells two buckets apart that nodes of one cluster have claimed.
     pub bucket: u64,
 }
 
@@ -134,11 +136,16 @@ pub(super) struct Remote {
     pub cuts: KeptCuts,
     /// Kept until the topic is deleted, also if tiering is turned off.
     pub manifests: BTreeMap<PartitionId, Manifest>,
+    /// Chunks that have left a manifest, until they are deleted. Empty below feature level 4.
+    pub dropped: BTreeMap<ChunkId, Fate>,
 }
 
 impl Remote {
     pub fn is_empty(&self) -> bool {
-        self.owner.is_none() && self.manifests.is_empty() && self.cuts == KeptCuts::default()
+        self.owner.is_none()
+            && self.manifests.is_empty()
+            && self.dropped.is_empty()
+            && self.cuts == KeptCuts::default()
     }
 }
 
@@ -327,6 +334,9 @@ impl Metadata {
         let places = match record {
             MetadataRecord::ManifestUpdated { update } => {
                 return out.push((update.place, !matches!(update.change, Change::Add { .. })));
+            }
+            MetadataRecord::Custody { change } => {
+                return out.extend(change.place().map(|place| (place, false)));
             }
             MetadataRecord::MembersChanged { topic, partition, .. } => {
                 (*topic, *partition)..=(*topic, *partition)

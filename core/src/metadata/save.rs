@@ -15,6 +15,7 @@
 //! from version 2 on: u16 feature level
 //! from version 3 on: u32 delegation tokens, as in their records
 //! from version 4 on: the owner of the object store, and the manifests (`remote/codec.rs`)
+//! from version 5 on: u32 dropped chunks (`remote/custody.rs`)
 //! u32 records that are not committed: u32 length | the record
 //! ```
 //!
@@ -22,7 +23,8 @@
 //! has neither, but `u32 replicas: i32 node`, and no nodes, no lists and no records. Integers, `str`
 //! and `text` are those of [`super::records`]. Topics come sorted by id, the rest by name, so that
 //! equal states have equal bytes. Versions 2 and 3 are written from the same feature level on, so
-//! that a node can be rolled back until then. Version 4 is written once tiered storage is used.
+//! that a node can be rolled back until then. Version 4 is written once tiered storage is used,
+//! and version 5 while there are dropped chunks.
 
 use super::quotas::put_quotas;
 use super::records::{Reader, put_acl, put_compaction, put_nodes, put_resource, put_str, put_text};
@@ -41,7 +43,7 @@ use sordini_log::format::section;
 use sordini_log::{LogId, Offset};
 
 /// The newest version of the section.
-const VERSION: u16 = 4;
+const VERSION: u16 = 5;
 
 impl Committed<Metadata> {
     /// Offset of the next record, whether those before it are committed or not.
@@ -116,7 +118,7 @@ impl Metadata {
 
     pub(super) fn version(&self) -> u16 {
         if !self.remote.is_empty() {
-            return 4;
+            return if self.remote.dropped.is_empty() { 4 } else { 5 };
         }
         let levels = [FeatureLevel::STORED, FeatureLevel::QUEUES];
         1 + levels.into_iter().filter(|level| self.feature_level >= *level).count() as u16
@@ -134,6 +136,7 @@ impl Metadata {
         if !self.remote.is_empty() {
             self.remote.put_head(out);
             self.manifests().for_each(|(place, manifest)| put_manifest(out, place, manifest));
+            self.put_dropped(out);
         }
     }
 
@@ -214,6 +217,9 @@ impl Metadata {
         }
         if front >= 4 {
             metadata.remote = r.remote()?;
+        }
+        if front >= 5 {
+            metadata.load_dropped(r)?;
         }
         metadata.changing = metadata.find_changing();
         Ok(metadata)

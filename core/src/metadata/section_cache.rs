@@ -1,6 +1,6 @@
 //! The metadata section of a checkpoint in chunks, which are encoded again only after a change.
 
-use super::remote::put_manifest;
+use super::remote::{CustodyChange, put_manifest};
 use super::save::{put_configs, put_partition, put_topic};
 use super::{Committed, Metadata, MetadataRecord, PartitionId, Resource, Topic};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -45,6 +45,12 @@ impl SectionCache {
                 self.changed_manifests.extend(metadata.manifest(place).map(|_| place));
             }
             Record::ManifestUpdated { update } => _ = self.changed_manifests.insert(update.place),
+            Record::Custody { change } => match **change {
+                CustodyChange::Moved { .. } => {
+                    self.changed_manifests.extend(metadata.remote.manifests.keys().copied());
+                }
+                _ => self.changed_manifests.extend(change.place()),
+            },
             Record::TopicDeleted { topic } => {
                 let Some(topic) = metadata.topic_by_id(*topic) else { return };
                 topics.extend(keys(topic, HEADER));
@@ -119,6 +125,7 @@ impl SectionCache {
             |range| remote.manifests.range(range).map(|(place, one)| (*place, one)).collect(),
             |place, manifest, out| out.put(encoded(|out| put_manifest(out, *place, manifest))),
         ));
+        parts.extend((!remote.dropped.is_empty()).then(|| part(|out| metadata.put_dropped(out))));
         parts.push(part(|out| metadata.put_tail(out)));
         let bytes = encoded(|out| metadata.put_head(out)).freeze();
         let head =

@@ -393,6 +393,7 @@ fn a_released_record_keeps_its_feature_level() {
         MetadataRecord::StoreClaimed { owner: remote::Owner { cluster: 1, number: 1, bucket: 1 } },
         MetadataRecord::ManifestUpdated { update: Box::new(update) },
         MetadataRecord::CutsKept { kept: Default::default() },
+        remote::CustodyChange::Deleted { chunks: Vec::new() }.into(),
     ];
     let mut kinds = BTreeSet::new();
     for record in one_of_each().into_iter().chain(tiering) {

@@ -84,6 +84,7 @@ impl Node {
                 self.coordinators.on_metadata_end(&self.peers, from, round, end)
             }
             Frame::Cut(message) => self.on_cut_message(ctx, from, *message),
+            Frame::Store(view) => self.on_store_view(ctx, from, view),
             Frame::Unclean(message) => {
                 self.controller.on_unclean(
                     &self.replicas,
@@ -310,6 +311,7 @@ impl Node {
         match *frame {
             _ if !self.peers.nodes().any(|node| node == from) => {}
             Frame::Cut(message) => self.on_cut_message(ctx, from, *message),
+            Frame::Store(view) => self.on_store_view(ctx, from, view),
             Frame::Hello(hello) if hello.node == from => {
                 // The direct link may have overtaken it, with reports that it would erase.
                 if !self.peers.is_heard(from) {

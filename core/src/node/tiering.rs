@@ -13,7 +13,7 @@ use sordini_log::{LogId, Mono};
 /// The state of tiered storage on one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TieringStatus {
-    /// Whether the node has recently seen its cluster's claim in the store.
+    /// Whether the node has recently seen its cluster's claim, in a store that a majority shares.
     pub owns_store: bool,
     /// The memory that remote reads use or have reserved.
     pub cache_bytes: u64,
@@ -58,6 +58,7 @@ impl Node {
                     self.on_cut_message(ctx, to, message)
                 }
                 Output::Cut(to, message) => self.peers.route(to, Frame::Cut(Box::new(message))),
+                Output::HandOver(nodes) => self.hand_over_controller(now, &nodes),
                 Output::Drive(log) => self.drive(ctx, log),
                 Output::Propose(record) => self.propose_tiering(ctx, record, true),
             }
@@ -106,7 +107,7 @@ impl Node {
             let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
             controller.propose_tiering(replicas, local, peers, &mut drafting, ctx, record);
         } else if is_own
-            && !matches!(record, MetadataRecord::CutsKept { .. })
+            && !matches!(record, MetadataRecord::CutsKept { .. } | MetadataRecord::Custody { .. })
             && let Some((controller, _)) = self.replicas.leader_of(LogId::METADATA)
         {
             self.peers.say(controller, &Frame::Draft { record: record.encode() }, &[]);

@@ -37,6 +37,7 @@ mod membership;
 mod query;
 mod replica;
 mod share;
+mod store;
 mod transaction;
 mod unclean;
 
@@ -48,6 +49,7 @@ pub use membership::{Invitation, Membership, Profile};
 pub use query::Query;
 use query::{put_query, query};
 use replica::{body, put_body};
+pub use store::StoreView;
 use transaction::{put_transaction, transaction};
 pub use unclean::{LogPosition, Unclean, UncleanStep};
 
@@ -188,6 +190,8 @@ pub enum Frame {
     Listeners(Listeners),
     /// A step of a cut for the object store.
     Cut(Box<CutMessage>),
+    /// What the sender knows of its object store.
+    Store(StoreView),
 }
 
 /// Why bytes are no frame.
@@ -334,6 +338,7 @@ impl Frame {
             }
             Frame::Cut(message) => cut::put(out, message),
             Frame::Unclean(message) => unclean::put(out, message),
+            Frame::Store(view) => store::put(out, view),
             Frame::WantProducerIds => out.put_u8(7),
             Frame::ProducerIds(ids) => {
                 out.put_u8(8);
@@ -407,6 +412,7 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
         30 => Frame::Query(query(bytes)?),
         cut::KIND => Frame::Cut(Box::new(cut::read(bytes)?)),
         unclean::KIND => Frame::Unclean(unclean::read(bytes)?),
+        store::KIND => Frame::Store(store::read(bytes)?),
         kind @ (50..=59 | cluster::LED_VERSION) => cluster::read(kind, bytes)?,
         7 => Frame::WantProducerIds,
         8 => Frame::ProducerIds(bytes.try_get_i64().ok()?..bytes.try_get_i64().ok()?),

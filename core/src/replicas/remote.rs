@@ -7,7 +7,7 @@ mod tasks;
 pub(crate) use cache::{RemoteCache, Unavailable};
 pub(crate) use reads::RemoteReads;
 pub use tasks::StoreCounts;
-pub(crate) use tasks::{CutTask, Purpose, StoreTasks};
+pub(crate) use tasks::{CustodyTask, CutTask, Purpose, StoreTasks};
 
 use super::Replicas;
 use super::events::Assignment;

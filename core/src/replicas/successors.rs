@@ -163,6 +163,16 @@ impl<'a> Successors<'a> {
         is_ready.then_some(id)
     }
 
+    /// An in-sync replica on one of these nodes that is linked as well as this leader.
+    pub(super) fn equal_among(self, log: LogId, nodes: &[NodeId]) -> Option<ReplicaId> {
+        let own = self.partitions.leads(log).then(|| self.reach(self.peers.me(), log))?;
+        self.candidates(log).map(|follower| follower.id).find(|id| {
+            nodes.contains(&id.node)
+                && self.in_sync_since(log, *id).is_some()
+                && self.reach(id.node, log) >= own
+        })
+    }
+
     /// Whether a member of a log that this node leads is alive and has all that is committed.
     pub(super) fn may_take_over(self, log: LogId, id: ReplicaId) -> bool {
         let replica = &self.partitions.at(log).replicated.replica;

@@ -148,6 +148,20 @@ impl Transfers {
         }
     }
 
+    /// Begins to transfer a log to one of these nodes, if one of them can lead it as well.
+    pub fn hand_over(
+        &mut self,
+        successors: Successors<'_>,
+        ticking: &mut ActiveLogs,
+        now: Mono,
+        log: LogId,
+        nodes: &[sordini_raft::NodeId],
+    ) {
+        if let Some(to) = successors.equal_among(log, nodes) {
+            self.begin(successors, ticking, now, log, to, false);
+        }
+    }
+
     /// Finds the leaderships that should move.
     pub fn tick(
         &mut self,

@@ -1,6 +1,7 @@
 //! The metrics of tiered storage. A node that does not use it has none.
 
 use super::{Family, Text};
+use sordini_core::base::store_status::{FindingKind, StoreState, StoreStatus};
 use sordini_core::report::{BrokerRow, PartitionRow, RemoteRow, StoreRow};
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -15,6 +16,28 @@ pub(super) fn write(text: &mut Text, broker: &BrokerRow, rows: &[&PartitionRow])
     if broker.store.is_some() || !tiered.is_empty() {
         topics(text, &tiered);
         partitions(text, &tiered);
+    }
+}
+
+/// A node without the keys has these too, if its cluster has used a store.
+pub(super) fn status(text: &mut Text, status: &StoreStatus) {
+    if status.state == StoreState::Disabled && status.claim == 0 {
+        return;
+    }
+    let name = "sordini_remote_state";
+    text.family(name, "gauge", "1 for the state that lets the node upload, or keeps it from that.");
+    for state in StoreState::ALL {
+        text.sample(name, &[("state", &state.name())], u8::from(state == status.state));
+    }
+    let name = "sordini_remote_findings";
+    text.family(name, "gauge", "Lost chunks, and partitions that the newest recovery point lacks.");
+    for kind in [FindingKind::LostChunk, FindingKind::StalePartition] {
+        let count = status.findings.iter().filter(|finding| finding.kind == kind).count();
+        text.sample(name, &[("kind", &kind.name())], count);
+    }
+    if let Some(count) = status.left_over {
+        let help = "Objects that stay in the store until `sordini store clean`.";
+        text.one("sordini_remote_left_over_objects", "gauge", help, count);
     }
 }
 
@@ -47,7 +70,7 @@ fn store(text: &mut Text, StoreRow { is_owned, cache_bytes, counts, recovery_poi
         }
     }
     if let Some(is_owned) = is_owned {
-        let help = "1 while the node sees its cluster's claim in the store, and so may upload.";
+        let help = "1 while the node sees its cluster's claim in the shared store, and may upload.";
         text.one("sordini_remote_owns_store", "gauge", help, u8::from(is_owned));
     }
 }

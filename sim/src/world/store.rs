@@ -141,7 +141,7 @@ impl Store {
             foreign: FOREIGN.into_iter().map(String::from).collect(),
             owner: 0,
             ever_listed,
-            keeps_left_overs: false,
+            keeps_left_overs: true,
             logs,
             troubled_until: None,
             listed,
@@ -278,8 +278,9 @@ impl World {
                 self.note_store_trouble(timeout_ms);
             }
             if let Some(wrong) = self.store.wrong.get_mut(&node) {
-                // Only the other nodes can tell a copy. No manifest may list what it gets.
-                if !self.store.copies.contains(&node) {
+                // Only the other nodes can tell a copy, by this node's probe.
+                let is_probe = changed_key(&op.request).is_some_and(|k| k.starts_with("probes/"));
+                if !(is_probe && self.store.copies.contains(&node)) {
                     check_wrong_bucket(node, &op.request)?;
                 }
                 let result = wrong.apply(&op.request);

@@ -7,7 +7,7 @@ use crate::check::TIERS;
 use crate::failure::Failure;
 use crate::heap::{MS, SECOND};
 use sordini_btree::BTreeMap;
-use sordini_core::metadata::remote::{CHUNK_PREFIX, Manifest, Owner};
+use sordini_core::metadata::remote::{CHUNK_PREFIX, ChunkName, Manifest, Owner};
 use sordini_core::seam::store::StoreRequest;
 use sordini_wire::batch::split;
 
@@ -131,11 +131,18 @@ impl World {
             key.starts_with(CHUNK_PREFIX)
                 && !self.store.is_foreign(key)
                 && !self.store.is_left_over(key)
+                && !self.is_spared(key)
         };
         let mut keys = self.store.bucket.objects.keys().filter(is_ours);
         let is_held = |key: &str| self.may_lack_cuts() && self.store.cuts.named.contains(key);
         let key = keys.find(|key| !self.store.listed.1.contains(*key) && !is_held(key))?;
         Some(format!("no manifest lists {key}, and it is never deleted"))
+    }
+
+    /// Whether a chunk stays because its log has lost those records.
+    fn is_spared(&self, key: &str) -> bool {
+        let mut all = self.nodes.iter().map(|node| node.shard.node().metadata());
+        ChunkName::parse(key).is_some_and(|(place, name)| all.any(|m| m.is_spared(place, name)))
     }
 
     /// A leader with a closed segment that is not uploaded, or with more than its local retention.

@@ -3,38 +3,45 @@
 use crate::cluster::status::list;
 use crate::cluster::status::survey::{Partition, Survey};
 use crate::output::count;
-use serde::Serialize;
+use crate::store::issues::Issue as Problem;
+use sordini_wire::primitive::Str;
+use std::collections::BTreeMap;
 
-/// One reason why a check fails.
-#[derive(Debug, Serialize)]
-pub struct Problem {
-    /// For scripts.
-    pub kind: &'static str,
-    /// For people.
-    pub message: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    node: Option<i32>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    topic: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    partition: Option<i32>,
+fn of_partition(kind: &'static str, of: &Partition, what: &str) -> Problem {
+    let (replicas, isr) = (list(&of.replicas), list(&of.isr));
+    let message = format!("{}-{} {what} (replicas {replicas}, ISR {isr})", of.topic, of.index);
+    let (topic, partition) = (Some(of.topic.to_string()), Some(of.index));
+    Problem { topic, partition, ..Problem::new(kind, message) }
 }
 
-impl Problem {
-    fn new(kind: &'static str, message: String) -> Problem {
-        Problem { kind, message, node: None, topic: None, partition: None }
-    }
+/// The topics that lose records with a single disk, although the cluster has several nodes.
+pub fn single_replicas(survey: &Survey) -> Vec<Problem> {
+    let is_single = |of: &&Partition| of.replicas.len() == 1 && survey.nodes.len() > 1;
+    let mut topics: Vec<_> = survey.partitions.iter().filter(is_single).map(|p| &p.topic).collect();
+    topics.dedup();
+    let warn = |topic: &Str| {
+        let message = format!("{topic} has a single replica, so it is offline while its node is");
+        Problem { topic: Some(topic.to_string()), ..Problem::new("single_replica", message) }
+    };
+    topics.into_iter().map(warn).collect()
+}
 
-    fn of_node(kind: &'static str, id: i32, what: &str) -> Problem {
-        Problem { node: Some(id), ..Problem::new(kind, format!("node {id} {what}")) }
+/// The messages, with one for all partitions of an internal topic: that of the first.
+pub fn fold(problems: &[Problem]) -> Vec<String> {
+    let (mut rows, mut folded) = (Vec::<(&Problem, u64)>::new(), BTreeMap::new());
+    for problem in problems {
+        let internal = problem.topic.as_deref().filter(|topic| topic.starts_with("__"));
+        let row = internal.map_or(rows.len(), |topic| *folded.entry(topic).or_insert(rows.len()));
+        match rows.get_mut(row) {
+            Some((_, more)) => *more += 1,
+            None => rows.push((problem, 0)),
+        }
     }
-
-    fn of_partition(kind: &'static str, of: &Partition, what: &str) -> Problem {
-        let (replicas, isr) = (list(&of.replicas), list(&of.isr));
-        let message = format!("{}-{} {what} (replicas {replicas}, ISR {isr})", of.topic, of.index);
-        let (topic, partition) = (Some(of.topic.to_string()), Some(of.index));
-        Problem { topic, partition, ..Problem::new(kind, message) }
-    }
+    let message = |(first, more): (&Problem, u64)| match more {
+        0 => first.message.clone(),
+        _ => format!("{}, and {} of this topic", first.message, count(more, "more problem")),
+    };
+    rows.into_iter().map(message).collect()
 }
 
 /// What is wrong with a cluster, the worst first. A reassignment by itself is no problem.
@@ -69,7 +76,7 @@ fn unhealthy(of: &Partition) -> Option<(u8, &Partition, Problem)> {
     } else {
         return None;
     };
-    Some((rank, of, Problem::of_partition(kind, of, what)))
+    Some((rank, of, of_partition(kind, of, what)))
 }
 
 /// What would be unavailable without node `id`. Only replicas that are in sync on healthy nodes
@@ -116,11 +123,7 @@ fn blocker(
             (_, false) => ("majority", "for a majority".into()),
         };
         let left = count(left as u64, "in-sync replica");
-        Some(Problem::of_partition(
-            kind,
-            of,
-            &format!("would have {left} and needs {needed} {rule}"),
-        ))
+        Some(of_partition(kind, of, &format!("would have {left} and needs {needed} {rule}")))
     })
 }
 
@@ -241,6 +244,27 @@ mod tests {
         let mut survey = cluster(&[1, 2, 3], &[1]);
         survey.partitions[0].adding = vec![2, 3];
         assert_eq!(kinds(health(&survey)), "single_copy");
+    }
+
+    #[test]
+    fn a_single_replica_gets_a_warning_on_several_nodes_only() {
+        let mut survey = cluster(&[1], &[1]);
+        assert_eq!(kinds(single_replicas(&survey)), "single_replica");
+        survey.nodes.retain(|id, _| *id == 1);
+        assert_eq!(kinds(single_replicas(&survey)), "");
+        assert_eq!(kinds(single_replicas(&cluster(&[1, 2], &[1]))), "");
+    }
+
+    #[test]
+    fn an_internal_topic_has_one_row() {
+        let mut survey = cluster(&[3, 4, 5], &[3, 4]);
+        let behind = survey.partitions.remove(0);
+        for (topic, index) in [("__a", 0), ("__a", 1), ("__a", 2), ("b", 0), ("b", 1)] {
+            survey.partitions.push(Partition { topic: topic.into(), index, ..behind.clone() });
+        }
+        let rows = fold(&health(&survey));
+        assert_eq!(rows.len(), 3);
+        assert!(rows[2].starts_with("__a-0 ") && rows[2].contains("2 more problems"), "{rows:?}");
     }
 
     #[test]

@@ -193,6 +193,7 @@ enums! {
         2 Clean { job, points, tails, chunks, more }
         3 Chunk { key, range }
         4 Done {}
+        5 Waiting { why }
     }
 }
 

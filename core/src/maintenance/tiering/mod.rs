@@ -3,28 +3,33 @@
 //! Acknowledgements never wait for the store; only committed history moves there. Reads are in
 //! `replicas/remote`, and the manifests in `metadata/remote`.
 
+mod batch;
+mod custody;
 mod cuts;
 mod leader;
-mod owner;
 mod sweep;
 mod upload;
 mod verdict;
 
+pub(crate) use custody::skip;
+
 use crate::base::scan::Periodic;
-use crate::base::store_status::Finding;
+use crate::base::store_status::{Finding, StoreCommand, StoreReply};
 use crate::context::{Context, Local, Stage, TurnContext};
+use crate::metadata::remote::Change;
 use crate::metadata::{MetadataRecord, PartitionId};
 use crate::peers::frame::CutMessage;
 use crate::replicas::Replicas;
-use crate::replicas::remote::Purpose;
+use crate::replicas::remote::{CustodyTask, Purpose};
 use crate::seam::store::{StoreCompletion, StoreErrorKind};
 use crate::seam::{DiskResult, Fact, NodeId};
+use custody::Custody;
 use cuts::Cuts;
-use owner::Ownership;
 use sordini_btree::BTreeSet;
 use sordini_log::{LogId, Mono};
 use sweep::Sweeper;
 use upload::Uploads;
+use verdict::{Inherited, Judge};
 
 /// After so long a proposal that the metadata do not show is sent again, ms.
 const PROPOSE_AGAIN_MS: u64 = 500;
@@ -44,13 +49,16 @@ pub(crate) enum Output {
     Drive(LogId),
     /// Sends a message of a cut, possibly to this node.
     Cut(NodeId, CutMessage),
+    /// Makes one of these nodes the controller.
+    HandOver(Vec<NodeId>),
 }
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tiering {
     pub cuts: Cuts,
-    ownership: Ownership,
+    pub custody: Custody,
+    inherited: Inherited,
     uploads: Uploads,
     sweeper: Sweeper,
     scan: Periodic<LogId>,
@@ -83,8 +91,8 @@ impl Tiering {
             logs.extend(std::mem::take(&mut self.unconfirmed.0));
         }
         let settings = &cx.local.config.remote;
+        self.custody.flush(replicas, cx, &mut out);
         if settings.is_writable() {
-            out.extend(self.ownership.check(replicas, cx).map(Output::Propose));
             let count = cx.local.limits.scan_items_max;
             for log in self.scan.next(&replicas.partitions, count, now, settings.interval_ms) {
                 self.visit(replicas, cx, log, true, &mut out);
@@ -94,14 +102,47 @@ impl Tiering {
             self.visit(replicas, cx, log, false, &mut out);
         }
         if settings.is_writable() {
-            let owner = self.ownership.confirmed(&replicas.metadata, now);
+            let owner = self.custody.confirmed(&replicas.metadata, now);
             self.uploads.advance(replicas, cx, owner);
             if self.cuts.flush(replicas, cx, owner, &self.uploads, &mut out) {
                 self.sweeper.release();
             }
-            self.sweeper.advance(replicas, cx, owner.is_some());
+            self.keep_store(replicas, cx, &mut out);
         }
         out
+    }
+
+    /// Deletes garbage, and runs an operator's job.
+    fn keep_store(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        out: &mut Vec<Output>,
+    ) {
+        let owns_store = self.owns_store(replicas, cx.now());
+        if !owns_store {
+            // These objects may be in a store that the others have left.
+            out.retain(|output| !lists_upload(output));
+        }
+        self.inherited.fill(&replicas.metadata);
+        let judge = Judge::new(&self.cuts, &self.inherited, replicas, cx.local);
+        let judge = judge.filter(|_| owns_store);
+        if self.custody.advance_job(replicas, cx, judge, out) {
+            self.sweeper.recount();
+        }
+        self.sweeper.advance(replicas, cx, judge, out);
+    }
+
+    /// Runs an operator's command about a job, on the controller.
+    pub fn command(
+        &mut self,
+        replicas: &Replicas,
+        cx: &mut Context<'_, '_>,
+        command: StoreCommand,
+    ) -> Result<StoreReply, String> {
+        let judge = Judge::new(&self.cuts, &self.inherited, replicas, cx.local);
+        let judge = judge.filter(|_| self.owns_store(replicas, cx.now()));
+        self.custody.command(replicas, cx, judge, command)
     }
 
     /// When [`Tiering::flush`] has work.
@@ -112,13 +153,14 @@ impl Tiering {
         if !replicas.tiered_changes.is_empty() {
             return Some(Mono(0));
         }
+        let custody = self.custody.deadline(&replicas.metadata, local);
         if !local.config.remote.is_writable() {
-            return self.unconfirmed.1;
+            return [self.unconfirmed.1, custody].into_iter().flatten().min();
         }
         let all = [
             self.unconfirmed.1,
             Some(self.scan.deadline()),
-            self.ownership.deadline(),
+            custody,
             self.uploads.deadline(),
             self.sweeper.deadline(),
             self.cuts.deadline(),
@@ -135,8 +177,18 @@ impl Tiering {
     ) {
         match replicas.store_tasks.complete(id, &result) {
             None => {}
-            Some(Purpose::Owner) => self.ownership.on_store(replicas, cx, result),
-            Some(Purpose::Sweep) => self.sweeper.on_store(replicas, cx, &self.cuts, result),
+            Some(Purpose::Owner) => self.custody.on_claim_result(replicas, cx, result),
+            Some(Purpose::Sweep) => {
+                let judge = Judge::new(&self.cuts, &self.inherited, replicas, cx.local);
+                self.sweeper.on_listed(replicas, cx, judge, result)
+            }
+            Some(Purpose::Custody(CustodyTask::Delete(index))) => {
+                self.sweeper.on_deleted(replicas, cx, index, result)
+            }
+            Some(Purpose::Custody(task)) => {
+                let judge = Judge::new(&self.cuts, &self.inherited, replicas, cx.local);
+                self.custody.on_store(replicas, cx, judge, (task, result))
+            }
             Some(Purpose::Cut(task)) => self.cuts.on_store(replicas, cx, task, result),
             Some(Purpose::Upload(log)) => self.uploads.on_store(replicas, cx, log, result),
             Some(Purpose::Read(part)) => {
@@ -172,8 +224,19 @@ impl Tiering {
         Vec::new()
     }
 
-    /// Whether this node has recently seen the cluster's claim in the store.
-    pub fn owns_store(&self, replicas: &Replicas, now: Mono) -> bool {
-        self.ownership.confirmed(&replicas.metadata, now).is_some()
+    /// On the controller: how many objects await `sordini store clean`, once it has listed all.
+    pub fn left_over(&self) -> Option<u64> {
+        self.sweeper.left_over()
     }
+
+    /// Whether this node may upload and delete.
+    pub fn owns_store(&self, replicas: &Replicas, now: Mono) -> bool {
+        self.custody.confirmed(&replicas.metadata, now).is_some()
+    }
+}
+
+/// Whether an output proposes a new chunk for a manifest.
+fn lists_upload(output: &Output) -> bool {
+    let Output::Propose(MetadataRecord::ManifestUpdated { update }) = output else { return false };
+    matches!(update.change, Change::Add { .. } | Change::Replace { .. })
 }

@@ -1,16 +1,19 @@
-//! The controller deletes the objects that no manifest and no cut names.
+//! The controller deletes the objects that the cluster has released, or has uploaded in vain.
 //!
-//! It keeps no durable list of them, because a put can land at any later time. It lists a
-//! partition's objects after a deletion, and all objects after its election and periodically.
+//! It keeps no durable list of its own, because a put can land at any later time. It lists a
+//! partition's objects after a deletion, and all objects after its election and periodically. The
+//! metadata list the released chunks of earlier claims. A request that fails holds up no other.
 
-use super::Warning;
-use super::cuts::Cuts;
-use super::verdict::{Verdict, judge};
+use super::batch::{BATCH_MAX, Batch};
+use super::verdict::{Judge, Verdict};
+use super::{Output, Warning};
 use crate::context::Context;
-use crate::metadata::PartitionId;
 use crate::metadata::remote::{CHUNK_PREFIX, CUT_PREFIX, partition_prefix};
+use crate::metadata::remote::{ChunkId, ChunkName, CustodyChange};
+use crate::metadata::{Metadata, PartitionId};
 use crate::replicas::Replicas;
-use crate::replicas::remote::Purpose;
+use crate::replicas::remote::{CustodyTask, Purpose};
+use crate::seam::Fact;
 use crate::seam::store::{StoreOk, StoreRequest, StoreResult};
 use sordini_btree::BTreeSet;
 use sordini_log::Mono;
@@ -18,8 +21,8 @@ use sordini_marks::Mark;
 
 /// Task intervals between two listings of all chunks: an hour by default.
 const FULL_INTERVALS: u64 = 120;
-/// Deletions in flight.
-const DELETES_MAX: usize = 16;
+/// The prefixes that have all objects.
+const ALL: [&str; 2] = [CHUNK_PREFIX, CUT_PREFIX];
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
@@ -28,14 +31,29 @@ pub(super) struct Sweeper {
     dirty: BTreeSet<String>,
     /// The prefixes with chunks that only cuts still need.
     held: BTreeSet<String>,
-    /// The rest of this round, last first, each with the key at which its listing continues.
-    round: Vec<(String, Option<String>)>,
-    /// The prefix of the last listing, and the garbage that it found.
-    page: (String, Vec<String>),
-    in_flight: usize,
+    /// The rest of this round, last first.
+    round: Vec<Listing>,
+    /// Where this round continues among the chunks that the metadata have dropped.
+    dropped: Option<Option<ChunkId>>,
+    /// The listings that continue in the next round.
+    failed: Vec<Listing>,
+    listing: Option<Listing>,
+    garbage: Vec<String>,
+    deletions: Batch,
+    /// The deleted chunks that the metadata still remember.
+    deleted: Vec<ChunkId>,
+    /// The objects that are left over below each of [`ALL`], and their last sum that was logged.
+    left_over: ([Option<u64>; 2], u64),
     due: Mono,
     full_due: Mono,
     warning: Warning,
+}
+
+#[derive(Clone, Debug)]
+struct Listing {
+    prefix: String,
+    after: Option<String>,
+    left_over: u64,
 }
 
 impl Sweeper {
@@ -49,77 +67,149 @@ impl Sweeper {
         self.dirty.insert(CUT_PREFIX.into());
     }
 
-    pub fn deadline(&self) -> Option<Mono> {
-        match self.in_flight {
-            0 if self.round.is_empty() && self.page.1.is_empty() => Some(self.due),
-            0 => Some(Mono(0)),
-            _ => None,
-        }
+    /// Has all objects listed at once.
+    pub fn recount(&mut self) {
+        (self.due, self.full_due, self.left_over.0) = (Mono(0), Mono(0), [None; 2]);
     }
 
-    pub fn advance(&mut self, replicas: &mut Replicas, cx: &Context<'_, '_>, owns_store: bool) {
+    /// How many objects await an operator's decision, once all were listed.
+    pub fn left_over(&self) -> Option<u64> {
+        self.left_over.0.into_iter().sum()
+    }
+
+    pub fn deadline(&self) -> Option<Mono> {
+        let is_idle = self.listing.is_none() && self.deletions.is_idle();
+        is_idle.then_some(if self.is_in_round() { Mono(0) } else { self.due })
+    }
+
+    /// There is a judge only on a controller that owns the store.
+    pub fn advance(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &Context<'_, '_>,
+        judge: Option<Judge<'_>>,
+        out: &mut Vec<Output>,
+    ) {
+        if !self.deleted.is_empty() {
+            let chunks = std::mem::take(&mut self.deleted);
+            out.push(Output::Propose(CustodyChange::Deleted { chunks }.into()));
+        }
         let (now, interval_ms) = (cx.now(), cx.local.config.remote.interval_ms);
         if self.deadline().is_none_or(|due| now < due) {
             return;
         }
-        if !owns_store || !replicas.is_controller() {
-            let (due, warning) = (now.after_ms(interval_ms), self.warning.clone());
-            *self = Sweeper { due, warning, ..Sweeper::default() };
-            return;
-        }
         self.due = now.after_ms(interval_ms);
-        let (tasks, garbage) = (&mut replicas.store_tasks, &mut self.page.1);
-        for key in garbage.drain(garbage.len().saturating_sub(DELETES_MAX)..) {
-            tasks.submit(StoreRequest::Delete { key }, Purpose::Sweep);
-            self.in_flight += 1;
+        let Some(judge) = judge else {
+            let (due, warning) = (self.due, self.warning.clone());
+            return *self = Sweeper { due, warning, ..Sweeper::default() };
+        };
+        if !self.is_in_round() {
+            self.begin_round(now, interval_ms);
         }
-        if self.in_flight > 0 {
-            return;
-        }
-        if self.round.is_empty() {
-            if self.full_due <= now || self.dirty.contains(CHUNK_PREFIX) {
-                self.full_due = now.after_ms(FULL_INTERVALS * interval_ms);
-                self.dirty = BTreeSet::from_iter([CHUNK_PREFIX, CUT_PREFIX].map(String::from));
-            }
-            self.round.extend(std::mem::take(&mut self.dirty).into_iter().map(|p| (p, None)));
-        }
-        if let Some((prefix, after)) = self.round.pop() {
-            (self.page.0, self.in_flight) = (prefix.clone(), 1);
-            tasks.submit(StoreRequest::List { prefix, after }, Purpose::Sweep);
+        if !self.garbage.is_empty() {
+            let keys = self.garbage.drain(self.garbage.len().saturating_sub(BATCH_MAX)..);
+            let requests = keys.map(|key| StoreRequest::Delete { key });
+            self.deletions.send(&mut replicas.store_tasks, requests, CustodyTask::Delete);
+        } else if let Some(listing) = self.round.pop() {
+            let (prefix, after) = (listing.prefix.clone(), listing.after.clone());
+            replicas.store_tasks.submit(StoreRequest::List { prefix, after }, Purpose::Sweep);
+            self.listing = Some(listing);
+        } else if let Some(after) = self.dropped {
+            let count = cx.local.limits.scan_items_max;
+            let page: Vec<ChunkId> = replicas.metadata.dropped_chunks(after).take(count).collect();
+            self.dropped = page.last().map(|last| Some(*last));
+            let keys = page.into_iter().map(|(place, name)| name.key(place));
+            self.sort(&replicas.metadata, judge, keys);
         }
     }
 
-    pub fn on_store(
+    pub fn on_listed(
+        &mut self,
+        replicas: &Replicas,
+        cx: &mut Context<'_, '_>,
+        judge: Option<Judge<'_>>,
+        result: StoreResult,
+    ) {
+        let mut listing = self.listing.take().expect("it has sent the request");
+        let (keys, has_more) = match result {
+            Ok(StoreOk::Keys { keys, has_more }) => (keys, has_more),
+            Ok(_) => return self.failed.push(listing),
+            Err(error) => {
+                let what = format!("cannot look for expired objects in {}", listing.prefix);
+                self.warning.report(cx.turn, &format!("{what}: {error}"));
+                return self.failed.push(listing);
+            }
+        };
+        let Some(judge) = judge else { return self.full_due = Mono(0) };
+        listing.after = keys.last().cloned();
+        listing.left_over += self.sort(&replicas.metadata, judge, keys.into_iter());
+        if has_more {
+            return self.round.push(listing);
+        }
+        if let Some(index) = ALL.iter().position(|prefix| *prefix == listing.prefix) {
+            self.left_over.0[index] = Some(listing.left_over);
+        }
+        if let Some(count) = self.left_over().filter(|count| *count > self.left_over.1) {
+            self.left_over.1 = count;
+            cx.turn.facts.push(Fact::Warning(format!(
+                "tiered storage: {count} objects are left over from before a restore, a move or a \
+                 loss of records. They stay until `sordini store clean`"
+            )));
+        }
+    }
+
+    pub fn on_deleted(
         &mut self,
         replicas: &mut Replicas,
         cx: &mut Context<'_, '_>,
-        cuts: &Cuts,
+        index: usize,
         result: StoreResult,
     ) {
-        self.in_flight -= 1;
-        match result {
-            Ok(StoreOk::Keys { mut keys, has_more }) => {
-                if has_more {
-                    self.round.push((self.page.0.clone(), keys.last().cloned()));
-                }
-                let Some(schedule) = cuts.schedule(replicas) else {
-                    return self.full_due = Mono(0);
-                };
-                keys.retain(|key| {
-                    let verdict = judge(&replicas.metadata, cx.local, schedule, key);
-                    if let Verdict::Hold(place) = verdict {
-                        self.held.insert(partition_prefix(place));
-                    }
-                    verdict == Verdict::Delete
-                });
-                self.page.1 = keys;
-            }
-            Ok(_) => replicas.store.marks().mark(Mark::ChunkDeleted),
-            Err(error) => {
+        for (request, result) in self.deletions.complete(index, result) {
+            let StoreRequest::Delete { key } = request else { continue };
+            let chunk = ChunkName::parse(&key);
+            if let Err(error) = result {
                 self.warning.report(cx.turn, &format!("cannot delete expired objects: {error}"));
-                self.dirty.insert(self.page.0.clone());
-                self.page.1.clear();
+                self.dirty.insert(chunk.map_or(CUT_PREFIX.into(), |id| partition_prefix(id.0)));
+                continue;
+            }
+            replicas.store.marks().mark(Mark::ChunkDeleted);
+            self.deleted.extend(chunk.filter(|id| replicas.metadata.fate(id.0, id.1).is_some()));
+        }
+    }
+
+    fn is_in_round(&self) -> bool {
+        !self.round.is_empty() || !self.garbage.is_empty() || self.dropped.is_some()
+    }
+
+    fn begin_round(&mut self, now: Mono, interval_ms: u64) {
+        if self.full_due <= now {
+            self.full_due = now.after_ms(FULL_INTERVALS * interval_ms);
+            self.dirty.extend(ALL.map(String::from));
+        }
+        let dirty = std::mem::take(&mut self.dirty);
+        self.round.extend(self.failed.drain(..).filter(|old| !dirty.contains(&old.prefix)));
+        let begin = |prefix| Listing { prefix, after: None, left_over: 0 };
+        self.round.extend(dirty.into_iter().map(begin));
+        self.dropped = Some(None);
+    }
+
+    /// Queues the garbage among these keys. Returns how many are left over.
+    fn sort(
+        &mut self,
+        metadata: &Metadata,
+        judge: Judge<'_>,
+        keys: impl Iterator<Item = String>,
+    ) -> u64 {
+        let mut left_over = 0;
+        for key in keys {
+            match judge.verdict(metadata, &key) {
+                Verdict::Keep => {}
+                Verdict::Hold(place) => _ = self.held.insert(partition_prefix(place)),
+                Verdict::LeftOver => left_over += 1,
+                Verdict::Delete => self.garbage.push(key),
             }
         }
+        left_over
     }
 }

@@ -1,9 +1,12 @@
-//! Decides what becomes of an object.
+//! Decides what becomes of an object. It is deleted only on positive evidence: this cluster has
+//! uploaded it and no longer needs it, or a committed record has released it.
 
-use super::cuts::Schedule;
+use super::cuts::{Cuts, Schedule};
 use crate::context::Local;
-use crate::metadata::remote::{ChunkName, CutId};
-use crate::metadata::{Metadata, PartitionId};
+use crate::metadata::remote::{ChunkId, ChunkName, CutId, Fate};
+use crate::metadata::{FeatureLevel, Metadata, PartitionId};
+use crate::replicas::Replicas;
+use sordini_btree::BTreeSet;
 use sordini_mutant::mutant;
 
 /// What becomes of a listed object.
@@ -12,29 +15,103 @@ pub(super) enum Verdict {
     Keep,
     /// Only a cut may still need this chunk of a manifest.
     Hold(PartitionId),
+    /// Nothing needs it, but it may have the only copy of records. An operator decides.
+    LeftOver,
     Delete,
 }
 
-/// Decides on a key that a listing has found.
-pub(super) fn judge(metadata: &Metadata, local: &Local, schedule: &Schedule, key: &str) -> Verdict {
-    let (owner, kept) = (metadata.store_owner().unwrap_or_default(), &metadata.kept_cuts().cuts);
-    // Until a restored cluster has a cut, those of its predecessor are the only ones.
-    let is_restored = owner.number > 1 && kept.is_empty() && local.config.remote.cuts_kept > 0;
-    let has_ended = |id: CutId| {
-        id.owner < owner.number || id.owner == owner.number && schedule.has_ended(id.number)
-    };
-    let is_garbage = if let Some((place, name)) = ChunkName::parse(key) {
-        let is_unlisted = metadata.is_garbage(place, name);
-        let is_named = || mutant!(O07, schedule.names(metadata, place, name), false);
-        if is_unlisted && (is_restored || is_named()) {
-            return Verdict::Hold(place);
+/// The chunks of earlier claims that this process has seen in manifests at feature level 3, where
+/// the metadata do not remember releases.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Inherited(Option<BTreeSet<ChunkId>>);
+
+impl Inherited {
+    /// Only a restore adds such chunks, so one look is enough.
+    pub fn fill(&mut self, metadata: &Metadata) {
+        let claim = metadata.store_owner().unwrap_or_default().number;
+        if self.0.is_none() && claim > 1 && metadata.feature_level() < FeatureLevel::CUSTODY {
+            let all = metadata.manifests().flat_map(|(place, manifest)| {
+                manifest.objects().map(move |chunk| (place, chunk.name))
+            });
+            self.0 = Some(all.filter(|(_, name)| name.owner < claim).collect());
         }
-        is_unlisted
-    } else if let Some((place, name)) = ChunkName::parse_tail(key) {
-        has_ended(CutId { owner: name.owner, number: name.seen.0 })
-            && !schedule.names(metadata, place, name)
-    } else {
-        CutId::parse(key).is_some_and(|id| has_ended(id) && kept.iter().all(|cut| cut.id != id))
-    };
-    if is_garbage && !is_restored { Verdict::Delete } else { Verdict::Keep }
+    }
+}
+
+/// What the controller knows besides the metadata.
+#[derive(Clone, Copy)]
+pub(super) struct Judge<'a> {
+    schedule: &'a Schedule,
+    inherited: &'a Inherited,
+    /// Whether the cluster takes recovery points.
+    takes_cuts: bool,
+}
+
+impl<'a> Judge<'a> {
+    /// None unless this node is the controller.
+    pub fn new(
+        cuts: &'a Cuts,
+        inherited: &'a Inherited,
+        replicas: &Replicas,
+        local: &Local,
+    ) -> Option<Judge<'a>> {
+        let takes_cuts = local.config.remote.cuts_kept > 0;
+        Some(Judge { schedule: cuts.schedule(replicas)?, inherited, takes_cuts })
+    }
+
+    /// Whether the only recovery points may be those of a predecessor.
+    pub fn awaits_first_cut(self, metadata: &Metadata) -> bool {
+        let claim = metadata.store_owner().unwrap_or_default().number;
+        claim > 1 && metadata.kept_cuts().cuts.is_empty() && self.takes_cuts
+    }
+
+    /// Whether a kept or running cut may name the chunk or tail with this key.
+    pub fn is_named(self, metadata: &Metadata, key: &str) -> bool {
+        let id = ChunkName::parse(key).or_else(|| ChunkName::parse_tail(key));
+        id.is_some_and(|(place, name)| self.schedule.names(metadata, place, name))
+    }
+
+    pub fn verdict(self, metadata: &Metadata, key: &str) -> Verdict {
+        let (owner, schedule) = (metadata.store_owner().unwrap_or_default(), self.schedule);
+        let (claim, is_garbage) = if let Some((place, name)) = ChunkName::parse(key) {
+            return self.of_chunk(metadata, place, name);
+        } else if let Some((place, name)) = ChunkName::parse_tail(key) {
+            // A cluster at `cuts/` has such keys too, but a cut's number begins with an epoch.
+            let is_foreign =
+                name.seen.0 >> 32 == 0 || name.owner >= owner.number && !owner.has_written(name);
+            if mutant!(O12, is_foreign, false) {
+                return Verdict::Keep;
+            }
+            let has_ended = name.owner == owner.number && schedule.has_ended(name.seen.0);
+            (name.owner, has_ended && !schedule.names(metadata, place, name))
+        } else if let Some(id) = CutId::parse(key) {
+            let is_kept = metadata.kept_cuts().cuts.iter().any(|cut| cut.id == id);
+            (id.owner, id.owner == owner.number && schedule.has_ended(id.number) && !is_kept)
+        } else {
+            return Verdict::Keep;
+        };
+        match is_garbage {
+            _ if claim < owner.number => Verdict::LeftOver,
+            true => Verdict::Delete,
+            false => Verdict::Keep,
+        }
+    }
+
+    fn of_chunk(self, metadata: &Metadata, place: PartitionId, name: ChunkName) -> Verdict {
+        let owner = metadata.store_owner().unwrap_or_default();
+        let was_listed = || self.inherited.0.as_ref().is_some_and(|s| s.contains(&(place, name)));
+        match metadata.fate(place, name) {
+            Some(Fate::Released) => {}
+            Some(Fate::Spared) => return Verdict::LeftOver,
+            None if !metadata.is_garbage(place, name) => return Verdict::Keep,
+            None if owner.has_written(name) || mutant!(O10, was_listed(), true) => {}
+            None if name.owner < owner.number => return Verdict::LeftOver,
+            None => return Verdict::Keep,
+        }
+        let is_named = || mutant!(O07, self.schedule.names(metadata, place, name), false);
+        match self.awaits_first_cut(metadata) || is_named() {
+            true => Verdict::Hold(place),
+            false => Verdict::Delete,
+        }
+    }
 }

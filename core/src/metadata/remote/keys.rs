@@ -1,6 +1,6 @@
 //! The keys of objects. A key that does not parse is not ours, and is never deleted.
 
-use super::{ChunkName, Owner};
+use super::{ChunkName, CutId, Owner};
 use crate::metadata::PartitionId;
 use bytes::Bytes;
 use sordini_log::Offset;
@@ -16,6 +16,13 @@ const SIGNS_UPLOADS: u64 = 0x7369_676e;
 /// The prefix of a partition's chunks.
 pub fn partition_prefix((topic, index): PartitionId) -> String {
     format!("{CHUNK_PREFIX}{topic}/{index}/")
+}
+
+/// The claim number in the key of a claim, a chunk, a tail or a recovery point.
+pub fn claim_number(key: &str) -> Option<u64> {
+    let chunk = ChunkName::parse(key).or_else(|| ChunkName::parse_tail(key));
+    let point = || CutId::parse(key).map(|id| id.owner);
+    chunk.map(|(_, name)| name.owner).or_else(point).or_else(|| Owner::number_of(key))
 }
 
 impl ChunkName {
@@ -45,6 +52,17 @@ impl Owner {
     /// releases do not sign theirs.
     pub fn signing_identity(random: u64) -> u64 {
         SIGNS_UPLOADS << 32 | random >> 32
+    }
+
+    /// This cluster's claim with a number, for the URL with this hash. It has no random part.
+    pub fn claim(&self, number: u64, url: u32) -> Owner {
+        let mixed = crc32fast::hash(&[self.cluster, number].map(u64::to_be_bytes).concat());
+        Owner { cluster: self.cluster, number, bucket: u64::from(mixed) << 32 | u64::from(url) }
+    }
+
+    /// Whether [`Owner::claim`] has made it for the URL with this hash.
+    pub fn was_made_at(&self, url: u32) -> bool {
+        self.bucket as u32 == url
     }
 
     /// What tells its chunks from those of another cluster that has the same number.

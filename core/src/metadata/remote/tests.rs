@@ -2,10 +2,10 @@ use super::*;
 use crate::metadata::{Committed, FeatureLevel, Fold, NodeId, TopicId};
 use sordini_log::LogId;
 
-const PLACE: PartitionId = (TopicId([7; 16]), 0);
-const OWNER: Owner = Owner { cluster: u64::MAX, number: 1, bucket: 5 };
+pub(super) const PLACE: PartitionId = (TopicId([7; 16]), 0);
+pub(super) const OWNER: Owner = Owner { cluster: u64::MAX, number: 1, bucket: 5 };
 
-fn commit(metadata: &mut Metadata, record: MetadataRecord) -> bool {
+pub(super) fn commit(metadata: &mut Metadata, record: MetadataRecord) -> bool {
     assert_eq!(MetadataRecord::decode(&record.encode()).as_ref(), Ok(&record));
     let is_applied = metadata.apply(metadata.end(), &record).is_ok();
     assert_eq!(Metadata::given(&Committed::new(metadata.clone()).give()).as_ref(), Ok(&*metadata));
@@ -17,12 +17,12 @@ fn update(metadata: &Metadata, epoch: u32, change: Change) -> MetadataRecord {
     MetadataRecord::ManifestUpdated { update }
 }
 
-fn change(metadata: &mut Metadata, epoch: u32, change: Change) -> bool {
+pub(super) fn change(metadata: &mut Metadata, epoch: u32, change: Change) -> bool {
     commit(metadata, update(metadata, epoch, change))
 }
 
 /// The next ten offsets.
-fn upload(metadata: &Metadata) -> (ChunkName, MetadataRecord) {
+pub(super) fn upload(metadata: &Metadata) -> (ChunkName, MetadataRecord) {
     let Manifest { epoch, end: base, .. } = *metadata.manifest(PLACE).unwrap();
     let name = ChunkName { base, owner: 1, seen: metadata.end(), attempt: 9 };
     let chunk = Chunk { name, next: Offset(base.0 + 10), bytes: 100, ..Chunk::default() };
@@ -31,7 +31,7 @@ fn upload(metadata: &Metadata) -> (ChunkName, MetadataRecord) {
     (name, update(metadata, epoch, Change::Add { chunk, epochs, markers }))
 }
 
-fn with_chunks(count: usize) -> (Metadata, Vec<ChunkName>) {
+pub(super) fn with_chunks(count: usize) -> (Metadata, Vec<ChunkName>) {
     let (mut metadata, (topic, partition)) = (Metadata::new(), PLACE);
     for record in [
         MetadataRecord::FeatureLevelRaised { level: FeatureLevel::TIERING },

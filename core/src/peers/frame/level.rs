@@ -43,6 +43,7 @@ impl Frame {
             Frame::LedVersion { .. } | Frame::Unclean(_) => FeatureLevel::UNCLEAN_ELECTION,
             Frame::TieredLog { .. } | Frame::Cut(_) => FeatureLevel::TIERING,
             Frame::Query(query) => query_level(query),
+            Frame::Store(_) => FeatureLevel::CUSTODY,
             Frame::Relay { frame, .. } => frame.level(),
         }
     }

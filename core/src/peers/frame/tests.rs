@@ -129,6 +129,7 @@ fn all() -> Vec<Frame> {
         Frame::ProducerIds(5..7),
         Frame::Status(Status { condition: Condition::Stalled, tick: 9, links: vec![link] }),
         Frame::Ping { tick: 8 },
+        Frame::Store(StoreView { process: 1, token: 2, result: (3, true), ..Default::default() }),
         Frame::Listeners(Listeners(vec![("IN".into(), Endpoint { host: "a".into(), port: 1 })])),
         Frame::Leader(LeaderReport { log, epoch: 5, version: 2, isr: vec![NodeId(1), NodeId(3)] }),
         relay(Frame::Elect { log }),

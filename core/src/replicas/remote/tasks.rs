@@ -17,12 +17,27 @@ pub(crate) enum Purpose {
     Owner,
     /// The removal of garbage.
     Sweep,
+    /// A deletion, a probe or an operator's job.
+    Custody(CustodyTask),
     /// The upload of a chunk of this log.
     Upload(LogId),
     /// A client's read.
     Read(Part),
     /// The taking of cuts.
     Cut(CutTask),
+}
+
+/// A request that keeps the store in order. An index is that within its batch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum CustodyTask {
+    /// The sweeper deletes an object.
+    Delete(usize),
+    /// This node reads or writes its probe, or verifies a copy of the store.
+    OwnProbe,
+    /// It reads the probe of this node.
+    PeerProbe(crate::seam::NodeId),
+    /// The job with this ID.
+    Job(u64, usize),
 }
 
 /// A request for cuts.
@@ -95,6 +110,9 @@ impl StoreTasks {
         match result {
             Ok(StoreOk::Bytes(read)) => self.counts.bytes_read += read.len() as u64,
             Ok(_) => self.counts.bytes_written += bytes,
+            // These ask whether an object exists.
+            Err(StoreError { kind: StoreErrorKind::NotFound, .. })
+                if matches!(purpose, Purpose::Owner | Purpose::Custody(_)) => {}
             Err(error) => self.counts.errors += u64::from(error.kind != StoreErrorKind::Exists),
         }
         Some(purpose)

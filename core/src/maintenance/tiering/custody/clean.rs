@@ -1,0 +1,91 @@
+//! `sordini store clean`: deletes the objects that are left over, and only those of its plan.
+
+use super::job::Next;
+use super::owner::list;
+use crate::base::store_status::StoreReply;
+use crate::maintenance::tiering::batch::BATCH_MAX;
+use crate::maintenance::tiering::verdict::{Judge, Verdict};
+use crate::metadata::Metadata;
+use crate::metadata::remote::{CHUNK_PREFIX, CUT_PREFIX, POINT_PREFIX};
+use crate::metadata::remote::{ChunkId, ChunkName, CustodyChange};
+use crate::seam::store::StoreRequest;
+use sordini_btree::BTreeMap;
+
+/// The most objects in one plan.
+const KEYS_MAX: usize = 200_000;
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Clean {
+    stage: Stage,
+    keys: Vec<String>,
+    /// The objects that do not fit, or that a recovery point of this cluster may still name.
+    more: u64,
+    /// The chunks among the keys that the metadata remember.
+    spared: Vec<ChunkId>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+enum Stage {
+    #[default]
+    New,
+    Listing,
+    Planned,
+    Deleting,
+}
+
+impl Clean {
+    pub fn on_key(&mut self, metadata: &Metadata, judge: Option<Judge<'_>>, key: String) {
+        let Some(judge) = judge.filter(|j| j.verdict(metadata, &key) == Verdict::LeftOver) else {
+            return;
+        };
+        if self.keys.len() >= KEYS_MAX || judge.is_named(metadata, &key) {
+            return self.more += 1;
+        }
+        self.spared.extend(ChunkName::parse(&key).filter(|id| metadata.is_spared(id.0, id.1)));
+        self.keys.push(key);
+    }
+
+    pub fn next(&mut self, metadata: &Metadata, job: u64) -> Next {
+        match self.stage {
+            Stage::New => {
+                self.stage = Stage::Listing;
+                Next::Send(vec![list(CUT_PREFIX, None), list(CHUNK_PREFIX, None)])
+            }
+            Stage::Listing => {
+                self.stage = Stage::Planned;
+                Next::Plan(self.plan(metadata, job))
+            }
+            Stage::Planned => {
+                self.stage = Stage::Deleting;
+                // Recovery points sort before the objects that they name.
+                self.keys.sort_unstable();
+                Next::Send(self.keys.drain(..).map(|key| StoreRequest::Delete { key }).collect())
+            }
+            Stage::Deleting => {
+                self.spared.retain(|id| metadata.fate(id.0, id.1).is_some());
+                let chunks: Vec<ChunkId> = self.spared.iter().copied().take(BATCH_MAX).collect();
+                match chunks.is_empty() {
+                    true => Next::Done,
+                    false => Next::Propose(vec![CustodyChange::Deleted { chunks }]),
+                }
+            }
+        }
+    }
+
+    fn plan(&self, metadata: &Metadata, job: u64) -> StoreReply {
+        let (mut points, mut tails, mut topics) = (0, 0, BTreeMap::new());
+        for key in &self.keys {
+            match ChunkName::parse(key) {
+                Some(((topic, _), _)) => *topics.entry(topic).or_insert(0) += 1,
+                None if key.starts_with(POINT_PREFIX) => points += 1,
+                None => tails += 1,
+            }
+        }
+        let chunks = topics.into_iter().map(|(id, count)| match metadata.topic_by_id(id) {
+            Some(topic) => (topic.name.to_string(), count),
+            None => (format!("(ID {id})"), count),
+        });
+        StoreReply::Clean { job, points, tails, chunks: chunks.collect(), more: self.more }
+    }
+}

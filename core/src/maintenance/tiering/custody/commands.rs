@@ -1,0 +1,212 @@
+//! The commands of `sordini store` on the controller, and the conditions under which they run.
+
+use super::Custody;
+use super::clean::Clean;
+use super::job::{Job, Task};
+use super::moving::{Move, describe};
+use crate::base::Need;
+use crate::base::store_status::{StoreCommand, StoreReply, StoreState};
+use crate::context::Context;
+use crate::maintenance::tiering::Output;
+use crate::maintenance::tiering::verdict::Judge;
+use crate::metadata::draft::Admin;
+use crate::metadata::remote::{Change, Update};
+use crate::metadata::{FeatureLevel, MetadataRecord};
+use crate::peers::frame::StoreView;
+use crate::replicas::Replicas;
+use crate::seam::Fact;
+use rand_core::Rng;
+use sordini_log::Offset;
+
+/// A move begins from a check of the store that is at most so old, ms.
+const CHECKED_MS: u64 = 2000;
+
+impl Custody {
+    /// Runs a command about a job. There is a judge while this node owns the store.
+    pub(in crate::maintenance::tiering) fn command(
+        &mut self,
+        replicas: &Replicas,
+        cx: &mut Context<'_, '_>,
+        judge: Option<Judge<'_>>,
+        command: StoreCommand,
+    ) -> Result<StoreReply, String> {
+        let waiting = |why: String| Ok(StoreReply::Waiting { why });
+        let task = match command {
+            StoreCommand::Poll { job } => return self.job(job)?.reply(),
+            StoreCommand::Execute { job, local_starts } => {
+                let objection = self.objection(replicas, cx);
+                let job = self.job(job)?;
+                if job.awaits_consent() {
+                    if let Task::Move(task) = &mut job.task {
+                        objection.map_or(Ok(()), Err)?;
+                        task.prepare(&replicas.metadata, local_starts)?;
+                    }
+                    job.consent();
+                    let name = if matches!(job.task, Task::Move(_)) { "move" } else { "clean" };
+                    cx.turn.request.changes.note("store", name, "started", Need::Nothing);
+                }
+                return job.reply();
+            }
+            StoreCommand::Skip { .. } => return Err("that command begins no job".into()),
+            _ if self.job.as_ref().is_some_and(Job::is_executing) => {
+                return waiting("a move or a cleanup is still running".into());
+            }
+            StoreCommand::PlanClean => match judge {
+                None => return waiting(self.own_objection(cx)),
+                Some(judge) if judge.awaits_first_cut(&replicas.metadata) => {
+                    return waiting("the cluster has no recovery point of its own yet".into());
+                }
+                Some(_) => Task::Clean(Clean::default()),
+            },
+            StoreCommand::PlanMove => {
+                replicas.metadata.require_level(FeatureLevel::CUSTODY, "a move")?;
+                let (now, settings) = (cx.now(), &cx.local.config.remote);
+                let is_old =
+                    self.ownership.checked_at.is_none_or(|at| now.ms_since(at) > CHECKED_MS);
+                if settings.is_writable() && is_old {
+                    self.ownership.recheck();
+                    return waiting(String::new());
+                } else if self.state == StoreState::Ready {
+                    return Ok(StoreReply::Done);
+                } else if let Some(why) = self.objection(replicas, cx) {
+                    return waiting(why);
+                }
+                let own = replicas.metadata.store_owner().unwrap_or_default();
+                Task::Move(Box::new(Move::new(own, settings.url_hash())))
+            }
+        };
+        self.is_automatic = false;
+        self.job.insert(Job::new(cx.rng.next_u64(), task)).reply()
+    }
+
+    /// End of a turn. Returns whether a job has changed the store.
+    pub(in crate::maintenance::tiering) fn advance_job(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        judge: Option<Judge<'_>>,
+        out: &mut Vec<Output>,
+    ) -> bool {
+        self.job.take_if(|job| !replicas.is_controller() || job.has_expired(cx.now()));
+        let Some(job) = &mut self.job else { return false };
+        let has_ended = job.advance(replicas, cx, judge, out);
+        let is_planned = job.awaits_consent();
+        let Task::Move(task) = &mut job.task else { return has_ended };
+        if self.is_automatic
+            && is_planned
+            && task.is_trivial()
+            && task.prepare(&replicas.metadata, Vec::new()).is_ok()
+        {
+            job.consent();
+        }
+        if has_ended {
+            self.ownership.recheck();
+        }
+        if has_ended && job.result == Some(Ok(StoreReply::Done)) {
+            let cause = match self.is_automatic {
+                true => "it is empty, and the cluster has no tiered records",
+                false => "an operator has moved it there",
+            };
+            cx.turn.facts.push(Fact::Warning(format!(
+                "tiered storage: the cluster has claimed remote.log.storage.url, since {cause}. \
+                 Objects in any earlier store stay there"
+            )));
+        }
+        self.job.take_if(|job| self.is_automatic && job.result.is_some());
+        has_ended
+    }
+
+    /// A cluster without chunks needs no command for a new, empty URL, since it can lose nothing.
+    /// At the URL of its claim, an empty store may be a directory that is not mounted.
+    pub(super) fn move_if_trivial(&mut self, replicas: &Replicas, cx: &mut Context<'_, '_>) {
+        let (metadata, url) = (&replicas.metadata, cx.local.config.remote.url_hash());
+        let own = metadata.store_owner().unwrap_or_default();
+        if self.state == StoreState::Empty
+            && self.job.is_none()
+            && own.signature().is_some()
+            && !own.was_made_at(url)
+            && metadata.feature_level() >= FeatureLevel::CUSTODY
+            && metadata.manifests().all(|(_, manifest)| manifest.objects().next().is_none())
+            && self.objection(replicas, cx).is_none()
+        {
+            let task = Task::Move(Box::new(Move::new(own, url)));
+            (self.job, self.is_automatic) = (Some(Job::new(cx.rng.next_u64(), task)), true);
+        }
+    }
+
+    fn job(&mut self, id: u64) -> Result<&mut Job, String> {
+        let why =
+            "the controller has changed, or another command has replaced this one; run it again";
+        self.job.as_mut().filter(|job| job.id == id).ok_or_else(|| why.into())
+    }
+
+    fn own_objection(&self, cx: &Context<'_, '_>) -> String {
+        let (me, detail) = (cx.local.me().0, self.detail());
+        format!("the controller, node {me}, cannot use its store: {detail}")
+    }
+
+    /// Why the cluster cannot move to this node's store.
+    fn objection(&self, replicas: &Replicas, cx: &Context<'_, '_>) -> Option<String> {
+        use StoreState::*;
+        let may_move = |state| matches!(state, Empty | Unclaimed | Minority | Incomplete | Behind);
+        let has_claim = replicas.metadata.store_owner().is_some_and(|own| own.number > 0);
+        if self.state == Ready {
+            return Some("the cluster owns this store by now".into());
+        } else if !has_claim || !may_move(self.state) {
+            return Some(self.own_objection(cx));
+        }
+        let views = || self.probes.views(cx.peers);
+        if let Some((node, _)) = views().find(|(_, view)| view.state == Ready) {
+            return Some(format!(
+                "node {} still uploads: give all nodes the new URL first",
+                node.0
+            ));
+        }
+        let (me, url) = (cx.local.me(), cx.local.config.remote.url_hash());
+        let agrees = |view: StoreView| {
+            view.url == url
+                && may_move(view.state)
+                && (view.state == Empty) == (self.state == Empty)
+        };
+        let shares = |node| node == me || views().any(|(of, view)| of == node && agrees(view));
+        let voters = replicas.partitions.metadata_replicas();
+        (cx.local.is_clustered() && !voters.is_quorum(|id| shares(id.node))).then(|| {
+            format!(
+                "no majority has the remote.log.storage.url of the controller, node {}: restart all \
+                 nodes with the new one first",
+                me.0
+            )
+        })
+    }
+}
+
+/// Describes the chunk that has an offset. If `key` is that chunk's, proposes a gap in its place.
+pub(crate) fn skip(
+    admin: &mut Admin<'_>,
+    (topic, index, offset): (&str, i32, u64),
+    key: Option<&str>,
+) -> Result<StoreReply, String> {
+    let metadata = admin.metadata();
+    metadata.require_level(FeatureLevel::STORE_REPAIR, "skipping a chunk")?;
+    let place = (metadata.topic(topic).ok_or("there is no such topic")?.id, index);
+    let manifest =
+        metadata.manifest(place).ok_or("that partition does not exist, or is not tiered")?;
+    let chunk = manifest.chunks_from(Offset(offset)).first().filter(|_| manifest.start.0 <= offset);
+    let chunk = *chunk.ok_or_else(|| {
+        let (start, end) = (manifest.start.0, manifest.end.0);
+        format!("the store has the offsets from {start} to before {end}, and not {offset}")
+    })?;
+    let (found, range) = (chunk.name.key(place), describe(metadata, place, &[chunk]));
+    let (epoch, seen) = (manifest.epoch, metadata.end());
+    match key {
+        Some(key) if key != found => return Err("the chunk has been replaced meanwhile".into()),
+        None if chunk.is_gap() => return Err(format!("offset {offset} is already skipped")),
+        Some(_) if !chunk.is_gap() => {
+            let change = Change::Replace { chunk: chunk.gap() };
+            let update = Box::new(Update { place, epoch, seen, change });
+            admin.draft.put(MetadataRecord::ManifestUpdated { update });
+        }
+        _ => {}
+    }
+    Ok(StoreReply::Chunk { key: found, range })
+}

@@ -1,0 +1,31 @@
+//! Asks before a change that cannot be undone.
+
+use anyhow::{Result, ensure};
+use clap::Args;
+use std::io::{IsTerminal, stdin};
+
+/// Whether to go on after the preview.
+#[derive(Args, Debug)]
+pub struct Confirm {
+    /// Do not ask for confirmation
+    #[arg(long, short, alias = "execute")]
+    yes: bool,
+    /// Only show what would be changed
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+}
+
+impl Confirm {
+    /// False for a dry run, and an error unless the user agrees to `action`.
+    pub fn to(&self, action: &str) -> Result<bool> {
+        if self.yes || self.dry_run {
+            return Ok(self.yes);
+        }
+        ensure!(stdin().is_terminal(), "nothing was changed; add --yes to {action}");
+        eprint!("{}? [y/N] ", crate::output::visible(action));
+        let mut answer = String::new();
+        stdin().read_line(&mut answer)?;
+        ensure!(["y", "yes"].contains(&&*answer.trim().to_lowercase()), "nothing was changed");
+        Ok(true)
+    }
+}

@@ -1,0 +1,207 @@
+//! Judges a survey of the store. Pure, so that every rule has a test.
+
+use super::survey::StoreSurvey;
+use crate::output::count;
+use serde::Serialize;
+use sordini_core::base::store_status::{Finding, FindingKind, StoreState, StoreStatus};
+use std::collections::BTreeMap;
+
+/// A recovery point is old after three intervals and this time for its uploads, ms.
+const POINT_SLACK_MS: u64 = 60_000;
+
+/// Something that an operator should know.
+#[derive(Debug, Default, Serialize)]
+pub struct Issue {
+    /// For scripts.
+    pub kind: &'static str,
+    /// For people.
+    pub message: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub topic: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub partition: Option<i32>,
+}
+
+/// What fails a check, and what does not.
+#[derive(Debug, Default, Serialize)]
+pub struct Issues {
+    pub problems: Vec<Issue>,
+    pub warnings: Vec<Issue>,
+}
+
+impl Issue {
+    pub fn new(kind: &'static str, message: String) -> Issue {
+        Issue { kind, message, ..Issue::default() }
+    }
+
+    pub fn of_node(kind: &'static str, id: i32, what: &str) -> Issue {
+        Issue { node: Some(id), ..Issue::new(kind, format!("node {id} {what}")) }
+    }
+
+    fn of_finding(kind: &'static str, of: &Finding, what: &str) -> Issue {
+        let (topic, partition) = (Some(of.topic.clone()), Some(of.partition));
+        let message = format!("{}-{} {what}", of.topic, of.partition);
+        Issue { topic, partition, ..Issue::new(kind, message) }
+    }
+}
+
+impl Issues {
+    fn add(&mut self, is_problem: bool, issue: Issue) {
+        let all = if is_problem { &mut self.problems } else { &mut self.warnings };
+        all.push(issue);
+    }
+}
+
+/// What is wrong with the store, and with the records on the disks.
+pub fn judge(survey: &StoreSurvey) -> Issues {
+    let mut issues = Issues::default();
+    nodes(survey, &mut issues);
+    survey.controller().into_iter().for_each(|status| objects(status, &mut issues));
+    corruption(survey, &mut issues);
+    issues
+}
+
+fn nodes(survey: &StoreSurvey, issues: &mut Issues) {
+    use StoreState::*;
+    let all_are = |state| survey.statuses.iter().all(|status| status.state == state);
+    let is_needed = survey.statuses.iter().any(|status| status.has_tiered_topics);
+    if all_are(ReadOnly) || all_are(Disabled) && !is_needed {
+        return;
+    }
+    for status in survey.statuses.iter().filter(|status| status.state != Ready) {
+        let is_problem = match status.state {
+            Checking => false,
+            // The keys are added in a rolling restart, which must pass the check.
+            Disabled | ReadOnly => is_needed || status.is_controller && !status.detects_copies,
+            _ => true,
+        };
+        let what = format!("does not upload to the object store: {}", status.detail);
+        issues.add(is_problem, Issue::of_node("store_unusable", status.node, &what));
+    }
+    for (node, why) in &survey.silent {
+        let what = format!("has not reported on the object store: {why}");
+        issues.add(false, Issue::of_node("store_unknown", *node, &what));
+    }
+}
+
+fn objects(status: &StoreStatus, issues: &mut Issues) {
+    let is_old = |ms: &u64| *ms > 3 * status.point_interval_ms + POINT_SLACK_MS;
+    if let Some(ms) = status.point_age_ms.filter(|ms| is_old(ms) && status.claim > 0) {
+        let message = format!(
+            "a restore from the store would lose {} s; the log of node {} says why",
+            ms / 1000,
+            status.node
+        );
+        issues.add(true, Issue::new("recovery_point_old", message));
+    }
+    for finding @ Finding { from, to, detail, .. } in &status.findings {
+        let (is_problem, what) = match finding.kind {
+            FindingKind::LostChunk => {
+                let last = to.saturating_sub(1);
+                let remedy = "Put the object back, or give it up with `sordini store skip`";
+                (true, format!("lacks offsets {from} to {last} in the store: {detail}. {remedy}"))
+            }
+            // It is still reported after the partition has returned, until the next point.
+            FindingKind::StalePartition => {
+                (false, format!("ends at offset {to} in the recovery point, because {detail}"))
+            }
+            _ => continue,
+        };
+        issues.add(is_problem, Issue::of_finding(finding.kind.name(), finding, &what));
+    }
+    if let Some(left) = status.left_over.filter(|left| *left > 0) {
+        let left = count(left, "left-over object");
+        let message = format!("the store has {left}; see `sordini store clean --dry-run`");
+        issues.add(false, Issue::new("left_over", message));
+    }
+}
+
+/// Records are unrepairable if every replica has marked them as corrupt.
+fn corruption(survey: &StoreSurvey, issues: &mut Issues) {
+    let mut partitions = BTreeMap::<(String, i32), Vec<(i32, &Finding)>>::new();
+    for status in &survey.statuses {
+        for one in status.findings.iter().filter(|f| f.kind == FindingKind::CorruptRecords) {
+            let place = (one.topic.clone(), one.partition);
+            partitions.entry(place).or_default().push((status.node, one));
+        }
+    }
+    for (place, marks) in partitions {
+        let lacks = |node: &i32, offset: u64| {
+            marks.iter().any(|(of, mark)| of == node && (mark.from..mark.to).contains(&offset))
+        };
+        let replicas = survey.replicas.get(&place);
+        let is_lost = |offset| replicas.is_some_and(|all| all.iter().all(|n| lacks(n, offset)));
+        let lost = marks.iter().find(|(_, mark)| is_lost(mark.from));
+        let (node, mark) = *lost.unwrap_or(&marks[0]);
+        let what = format!("has corrupt records from offset {}", mark.from);
+        let (kind, what) = match lost {
+            Some(_) => ("unrepairable", format!("{what} on all replicas; see docs/recovery.md")),
+            None => ("corrupt_records", format!("{what} on node {node}, which await repair")),
+        };
+        issues.add(lost.is_some(), Issue::of_finding(kind, mark, &what));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use StoreState::*;
+
+    fn cluster(states: [StoreState; 3]) -> StoreSurvey {
+        let status = |(node, state)| {
+            let mut status = StoreStatus::default();
+            (status.node, status.state, status.is_controller) = (node, state, node == 1);
+            (status.claim, status.detects_copies) = (1, true);
+            status
+        };
+        StoreSurvey { statuses: (1..).zip(states).map(status).collect(), ..Default::default() }
+    }
+
+    fn finding(kind: FindingKind, from: u64, to: u64) -> Finding {
+        let mut finding = Finding::default();
+        (finding.kind, finding.topic, finding.from, finding.to) = (kind, "t".into(), from, to);
+        finding
+    }
+
+    fn kinds(survey: &StoreSurvey) -> [String; 2] {
+        let Issues { problems, warnings } = judge(survey);
+        [problems, warnings].map(|all| Vec::from_iter(all.iter().map(|one| one.kind)).join(" "))
+    }
+
+    #[test]
+    fn a_node_without_the_keys_is_a_problem_once_a_topic_is_tiered() {
+        for same in [Ready, Disabled, ReadOnly] {
+            assert_eq!(kinds(&cluster([same; 3])), ["", ""]);
+        }
+        assert_eq!(kinds(&cluster([Ready, Minority, Ready])), ["store_unusable", ""]);
+        let mut survey = cluster([Ready, Ready, Disabled]);
+        assert_eq!(kinds(&survey), ["", "store_unusable"]);
+        survey.statuses[0].has_tiered_topics = true;
+        assert_eq!(kinds(&survey), ["store_unusable", ""]);
+    }
+
+    #[test]
+    fn old_points_and_lost_chunks_are_problems() {
+        let mut survey = cluster([Ready; 3]);
+        let controller = &mut survey.statuses[0];
+        (controller.point_age_ms, controller.left_over) = (Some(POINT_SLACK_MS + 1), Some(2));
+        controller.findings = vec![
+            finding(FindingKind::LostChunk, 0, 10),
+            finding(FindingKind::StalePartition, 20, 20),
+        ];
+        assert_eq!(kinds(&survey), ["recovery_point_old lost_chunk", "stale_partition left_over"]);
+    }
+
+    #[test]
+    fn corrupt_records_are_a_problem_if_no_replica_has_them() {
+        let mut survey = cluster([Disabled; 3]);
+        survey.replicas.insert(("t".into(), 0), vec![1, 2]);
+        survey.statuses[0].findings = vec![finding(FindingKind::CorruptRecords, 0, 10)];
+        survey.statuses[1].findings = vec![finding(FindingKind::CorruptRecords, 10, 20)];
+        assert_eq!(kinds(&survey), ["", "corrupt_records"]);
+        survey.statuses[1].findings[0].from = 9;
+        assert_eq!(kinds(&survey), ["unrepairable", ""]);
+    }
+}

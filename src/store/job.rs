@@ -1,0 +1,93 @@
+//! Sends a command about the store to the controller, and follows its job.
+
+use crate::cli::BrokerArg;
+use crate::output::{Progress, json_text, print, visible};
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+use sordini_client::{Cluster, check_code};
+use sordini_core::base::store_status::{StoreCommand, StoreReply, Tagged};
+use sordini_wire::message::update_features::UpdateFeaturesRequest;
+use std::time::{Duration, Instant};
+
+pub const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// A wait or a listing is mentioned after so long.
+const SILENCE: Duration = Duration::from_secs(2);
+
+/// The connection of a command, and its output.
+pub struct Session {
+    pub cluster: Cluster,
+    pub timeout: Duration,
+    /// Completes "cannot ...".
+    operation: &'static str,
+    is_json: bool,
+}
+
+impl Session {
+    pub fn open(broker: &BrokerArg, operation: &'static str, is_json: bool) -> Result<Session> {
+        Ok(Session { cluster: broker.connect()?, timeout: broker.timeout(), operation, is_json })
+    }
+
+    /// Prints text for people, unless JSON is wanted.
+    pub fn say(&self, text: &str) -> Result<()> {
+        if self.is_json { Ok(()) } else { Ok(print(text)?) }
+    }
+
+    /// Prints the JSON of a plan with whether it was carried out, and returns the outcome.
+    pub fn finish(&self, mut plan: Value, outcome: Result<bool>, done: &str) -> Result<()> {
+        let is_executed = matches!(outcome, Ok(true));
+        plan["executed"] = is_executed.into();
+        let printed = match (self.is_json, &outcome) {
+            (true, _) => print(&json_text(plan)),
+            (false, Ok(true)) => print(&format!("{done}\n")),
+            (false, Ok(false)) => print("nothing was changed\n"),
+            (false, Err(_)) => Ok(()),
+        };
+        outcome?;
+        Ok(printed?)
+    }
+
+    /// The reply once the command's job has a plan or has ended.
+    pub fn run(&mut self, mut command: StoreCommand) -> Result<StoreReply> {
+        let (began, mut has_spoken) = (Instant::now(), false);
+        let (mut cause, mut bar) = (String::from("the controller is checking its store"), None);
+        loop {
+            let may_speak = !has_spoken && began.elapsed() > SILENCE;
+            match self.call(&command)? {
+                StoreReply::Waiting { why } => {
+                    cause = if why.is_empty() { cause } else { why };
+                    ensure!(began.elapsed() < self.timeout, "cannot {}: {cause}", self.operation);
+                    if may_speak {
+                        eprintln!("sordini: {}; waiting (--timeout)", visible(&cause));
+                    }
+                }
+                StoreReply::Working { job, done, total } => {
+                    command = StoreCommand::Poll { job };
+                    bar.take_if(|(of, _): &mut (u64, Progress)| *of != total);
+                    if total > 0 {
+                        let new = || (total, Progress::pieces(total, "requests"));
+                        bar.get_or_insert_with(new).1.set(done);
+                    } else if may_speak {
+                        eprintln!("sordini: the controller is working on it");
+                    }
+                }
+                reply => return Ok(reply),
+            }
+            has_spoken |= may_speak;
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+
+    fn call(&mut self, command: &StoreCommand) -> Result<StoreReply> {
+        let (operation, unknown_tags) = (self.operation, command.to_tags());
+        let request =
+            UpdateFeaturesRequest { timeout_ms: 10_000, unknown_tags, ..Default::default() };
+        self.cluster.with_retries(self.timeout, |cluster| {
+            let response = cluster.call_controller(&request)?;
+            let message = response.error_message.as_deref();
+            check_code(response.error_code, message, || operation.to_owned())?;
+            StoreReply::from_tags(&response.unknown_tags).with_context(|| {
+                format!("cannot {operation}: the controller's release lacks this command")
+            })
+        })
+    }
+}

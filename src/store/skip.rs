@@ -1,0 +1,85 @@
+//! `sordini store skip`: turns a lost chunk into a gap.
+
+use super::job::Session;
+use super::survey;
+use crate::cli::BrokerArg;
+use crate::confirm::Confirm;
+use crate::output::{count, size, visible};
+use anyhow::{Result, bail, ensure};
+use clap::Args;
+use serde_json::json;
+use sordini_client::time::rfc3339;
+use sordini_core::base::store_status::{FindingKind, StoreCommand, StoreReply};
+
+/// For the help text.
+pub const EXAMPLES: &str = "\
+Examples:
+  sordini store skip events --partition 3 --offset 52000 --dry-run
+  sordini store skip events --partition 3 --offset 52000 --yes
+
+`sordini store status` lists the lost chunks. Consumers pass over the skipped offsets as over
+compacted ones, and may see only part of a transaction.";
+
+/// `sordini store skip`
+#[derive(Args, Debug)]
+pub struct SkipArgs {
+    /// Topic name
+    topic: String,
+    /// Partition
+    #[arg(long, short, default_value_t = 0)]
+    partition: i32,
+    /// Any offset of the chunk
+    #[arg(long)]
+    offset: u64,
+    /// Skip and delete the chunk although the controller does not know it to be lost
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    confirm: Confirm,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    broker: BrokerArg,
+}
+
+/// Runs the command.
+pub fn run(args: &SkipArgs) -> Result<()> {
+    let mut session = Session::open(&args.broker, "skip the chunk", args.json)?;
+    let (topic, partition, offset) = (&args.topic, args.partition, args.offset);
+    let command = |key| StoreCommand::Skip { topic: topic.clone(), partition, offset, key };
+    let reply = session.run(command(None))?;
+    let StoreReply::Chunk { key, range } = reply else {
+        bail!("expected a chunk from the controller, got {reply:?}");
+    };
+    let survey = session.cluster.with_retries(session.timeout, survey::take)?;
+    let mut findings = survey.statuses.iter().flat_map(|status| &status.findings);
+    let is_lost =
+        findings.any(|one| one.kind == FindingKind::LostChunk && one.detail.contains(&key));
+    let what =
+        format!("offsets {} to {} of {}-{partition}", range.from, range.to - 1, visible(topic));
+    let time =
+        (range.max_timestamp >= 0).then(|| format!(", up to {}", rfc3339(range.max_timestamp)));
+    session.say(&format!(
+        "{key} has {what}: {}{}\n",
+        size(range.bytes),
+        time.unwrap_or_default()
+    ))?;
+    let plan = json!({ "key": key, "topic": topic, "partition": partition, "lost": is_lost,
+                       "start_offset": range.from, "end_offset": range.to, "bytes": range.bytes,
+                       "max_timestamp": range.max_timestamp });
+    let mut execute = || -> Result<bool> {
+        ensure!(
+            is_lost || args.force,
+            "the controller has not found this chunk missing or corrupt, so nothing was changed. \
+             Check `sordini store status`, or add --force"
+        );
+        let offsets = count(range.to - range.from, "offset");
+        if !args.confirm.to(&format!("give up the records at {offsets} for good"))? {
+            return Ok(false);
+        }
+        session.run(command(Some(key.clone()))).map(|_| true)
+    };
+    let outcome = execute();
+    session.finish(plan, outcome, &format!("skipped {what}"))
+}

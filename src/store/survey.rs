@@ -1,0 +1,83 @@
+//! Asks every node for its view of the object store.
+
+use crate::output::story;
+use anyhow::{Context, Result};
+use sordini_client::{Address, Cluster, Connection, Security, check_code};
+use sordini_core::base::store_status::{FindingKind, StoreStatus, Tagged};
+use sordini_wire::message::describe_cluster::DescribeClusterRequest;
+use sordini_wire::message::describe_quorum::DescribeQuorumRequest;
+use sordini_wire::primitive::Str;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// How long a node may take for each step of connecting, and for its response.
+const NODE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The views of all nodes.
+#[derive(Debug, Default)]
+pub struct StoreSurvey {
+    /// Of the nodes that have responded.
+    pub statuses: Vec<StoreStatus>,
+    /// The nodes that are down.
+    pub down: Vec<i32>,
+    /// The others, with the reason.
+    pub silent: Vec<(i32, String)>,
+    /// The replicas of the partitions that have corrupt records.
+    pub replicas: BTreeMap<(String, i32), Vec<i32>>,
+}
+
+impl StoreSurvey {
+    /// The controller's view.
+    pub fn controller(&self) -> Option<&StoreStatus> {
+        self.statuses.iter().find(|status| status.is_controller)
+    }
+}
+
+/// Asks the nodes, all at once.
+pub fn take(cluster: &mut Cluster) -> Result<StoreSurvey> {
+    let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
+    let described = cluster.call(&request)?;
+    check_code(described.error_code, described.error_message.as_deref(), operation)?;
+    let (mut nodes, security) = (cluster.nodes()?.clone(), cluster.security().clone());
+    let down = described.brokers.iter().filter(|broker| broker.is_fenced);
+    let mut survey =
+        StoreSurvey { down: down.map(|b| b.broker_id).collect(), ..Default::default() };
+    nodes.retain(|node, _| !survey.down.contains(node));
+    let security = &security;
+    std::thread::scope(|scope| {
+        let asked = nodes.iter().map(|(node, at)| scope.spawn(move || ask(*node, at, security)));
+        for (thread, node) in asked.collect::<Vec<_>>().into_iter().zip(nodes.keys()) {
+            match thread.join().expect("it does not panic") {
+                Ok(status) => survey.statuses.push(status),
+                Err(error) => survey.silent.push((*node, story(&error))),
+            }
+        }
+    });
+    let findings = survey.statuses.iter().flat_map(|status| &status.findings);
+    let corrupt = findings.filter(|finding| finding.kind == FindingKind::CorruptRecords);
+    let topics: BTreeSet<Str> = corrupt.map(|finding| Str::from(&*finding.topic)).collect();
+    if !topics.is_empty() {
+        for topic in cluster.metadata(Some(topics.into_iter().collect()), false)?.topics {
+            let name = topic.name.unwrap_or_default();
+            let all = topic.partitions.into_iter();
+            let all = all.map(|p| ((name.to_string(), p.partition_index), p.replica_nodes));
+            survey.replicas.extend(all);
+        }
+    }
+    Ok(survey)
+}
+
+fn ask(node: i32, address: &Address, security: &Security) -> Result<StoreStatus> {
+    let mut connection = Connection::open(address, security, NODE_TIMEOUT)?;
+    connection.set_read_timeout(NODE_TIMEOUT)?;
+    let request = DescribeQuorumRequest { unknown_tags: ().to_tags(), ..Default::default() };
+    let response = connection.call(&request)?;
+    check_code(response.error_code, response.error_message.as_deref(), operation)?;
+    // An earlier release passes the request on to the controller.
+    let status = StoreStatus::from_tags(&response.unknown_tags).filter(|s| s.node == node);
+    status.context("its release does not report on the store")
+}
+
+fn operation() -> String {
+    "describe the object store".to_owned()
+}

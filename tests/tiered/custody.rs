@@ -1,0 +1,240 @@
+//! Who may write to a store and delete from it, and `sordini store`.
+
+use super::{files, fill, metric, start, url};
+use crate::members::lines;
+use crate::process::until;
+use crate::secured_cluster::SecuredCluster;
+use crate::shell::{scratch, sordini, text};
+use crate::tiers::{CONSUME, CREATE, DESCRIBE, PRODUCE};
+use crate::tiers::{await_offload, options, partition, records};
+use serde_json::Value;
+use std::fs;
+use std::path::Path;
+use std::process::Output;
+
+fn copy(from: &Path, to: &Path) {
+    for file in files(from) {
+        let target = to.join(file.strip_prefix(from).expect("it is below"));
+        fs::create_dir_all(target.parent().expect("a directory")).expect("created");
+        // A running cluster may have deleted it since.
+        _ = fs::copy(file, target);
+    }
+}
+
+fn status(run: impl Fn(&str) -> String) -> Value {
+    serde_json::from_str(&run("store status --json")).expect("JSON")
+}
+
+#[track_caller]
+fn await_states(run: impl Fn(&str) -> String, expected: &[&str]) {
+    until(&format!("the nodes are {expected:?}"), || {
+        let status = status(&run);
+        let nodes = status["nodes"].as_array().expect("nodes");
+        nodes.iter().map(|node| node["state"].as_str()).eq(expected.iter().copied().map(Some))
+    });
+}
+
+#[track_caller]
+fn assert_fails(out: Output, expected: &str) {
+    let said = text(&[out.stdout, out.stderr].concat());
+    assert!(!out.status.success() && said.contains(expected), "{said}");
+}
+
+#[test]
+fn a_node_on_a_copy_writes_nothing_until_a_majority_has_a_complete_one() {
+    let dir = scratch();
+    let [old, new] = ["old", "new"].map(|name| dir.path().join(name));
+    let mut cluster = SecuredCluster::found(|_, _| options(&url(&old)));
+    let upload = |cluster: &SecuredCluster, numbers| {
+        cluster.ok(2, PRODUCE, &records(numbers));
+        await_offload(|words| cluster.ok(2, words, ""));
+    };
+    cluster.ok(2, &format!("{CREATE} --replicas 3"), "");
+    await_states(|words| cluster.ok(2, words, ""), &["ready"; 3]);
+    upload(&cluster, 0..20);
+
+    copy(&old, &new);
+    let copied = files(&new.join("topics"));
+    let leader = partition(&cluster.ok(2, DESCRIBE, ""))["replicas"][0].as_u64().expect("a node");
+    // The preferred leader stays on the old store for as long as a majority does.
+    let [first, second, last] = [0, 1, 2].map(|n| (leader as usize + n) % 3 + 1);
+    cluster.restart(first, &options(&url(&new)));
+    until("the copy is reported", || {
+        text(&cluster.run(2, "cluster check", "").stdout).contains("does not upload")
+    });
+    upload(&cluster, 20..40);
+    assert_eq!(files(&new.join("topics")), copied);
+
+    cluster.restart(second, &options(&url(&new)));
+    until("no node uploads", || {
+        let nodes = status(|words| cluster.ok(2, words, ""))["nodes"].take();
+        nodes[second - 1]["state"] == "incomplete" && nodes[last - 1]["state"] == "minority"
+    });
+    copy(&old, &new);
+    let states = [1, 2, 3].map(|id| if id == last { "minority" } else { "ready" });
+    await_states(|words| cluster.ok(2, words, ""), &states);
+    cluster.restart(last, &options(&url(&new)));
+    await_states(|words| cluster.ok(2, words, ""), &["ready"; 3]);
+    upload(&cluster, 40..60);
+    assert_eq!(cluster.ok(2, CONSUME, ""), lines(0..60));
+}
+
+#[test]
+fn a_secured_cluster_moves_to_an_emptied_store_with_a_node_down() {
+    let store = scratch();
+    let mut cluster = SecuredCluster::found(|_, _| options(&url(store.path())));
+    cluster.ok(1, &format!("{CREATE} --replicas 3"), "");
+    cluster.ok(1, PRODUCE, &records(0..20));
+    await_offload(|words| cluster.ok(1, words, ""));
+    cluster.ok(1, "topic alter history --set local.retention.ms=3600000", "");
+    until("all nodes apply it", || {
+        (1..=3).all(|id| cluster.ok(id, DESCRIBE, "").contains("3600000"))
+    });
+    cluster.ok(1, PRODUCE, &records(20..250));
+    let uploaded = |cluster: &SecuredCluster| {
+        partition(&cluster.ok(1, DESCRIBE, ""))["last_tiered_offset"].as_i64() >= Some(100)
+    };
+    until("a local segment is uploaded", || uploaded(&cluster));
+    (1..=3).for_each(|id| cluster.stop(id));
+    files(store.path()).iter().for_each(|file| fs::remove_file(file).expect("removed"));
+    cluster.start_all(|_, _| options(&url(store.path())));
+    cluster.stop(3);
+
+    let ok = |words: &str| cluster.ok(1, words, "");
+    await_states(ok, &["empty", "empty", "down"]);
+    until("the partition has a leader", || {
+        text(&cluster.run(1, "store move --yes", "").stderr).contains("20 offsets would be lost")
+    });
+    assert_fails(cluster.run(1, "store move --accept-data-loss", ""), "add --yes");
+    assert!(files(store.path()).is_empty());
+    let moved = ok("store move --accept-data-loss --yes");
+    assert!(moved.contains("0 to 19") && moved.contains("now owns"), "{moved}");
+    until("the segment is uploaded again", || uploaded(&cluster));
+    ok("topic alter history --set local.retention.ms=1");
+    await_offload(ok);
+    assert_eq!(ok(CONSUME), lines(20..250));
+    until("a recovery point", || !files(&store.path().join("cuts/points")).is_empty());
+}
+
+#[test]
+fn a_lost_claim_lets_no_other_cluster_in_and_is_written_again() {
+    let dir = scratch();
+    let [data, other, store] = ["a", "b", "store"].map(|name| dir.path().join(name));
+    let first = start(&data, &url(&store), &[]);
+    fill(|words, input| first.fed(words, input));
+    first.broker.stop();
+    fs::remove_dir_all(store.join("owner")).expect("removed");
+    let objects = files(&store);
+
+    let second = start(&other, &url(&store), &[]);
+    await_states(|words| second.ok(words), &["unclaimed"]);
+    assert_fails(second.run("store move --yes --timeout 1", ""), "cannot move");
+    assert_eq!(files(&store), objects);
+
+    let first = start(&data, &url(&store), &[]);
+    await_states(|words| first.ok(words), &["unclaimed"]);
+    assert_fails(first.run("cluster check", ""), "`sordini store move`");
+    assert!(first.ok("store move --yes").contains("now owns"));
+    first.fed(PRODUCE, &records(250..260));
+    await_offload(|words| first.ok(words));
+    assert_eq!(first.ok(CONSUME), lines(0..260));
+    await_states(|words| second.ok(words), &["foreign"]);
+}
+
+#[test]
+fn a_cluster_without_tiered_records_claims_a_new_url_by_itself() {
+    let dir = scratch();
+    let [data, trial, real] = ["data", "trial", "real"].map(|name| dir.path().join(name));
+    let shell = start(&data, &url(&trial), &[]);
+    await_states(|words| shell.ok(words), &["ready"]);
+    shell.broker.stop();
+    let shell = start(&data, &url(&real), &[]);
+    fill(|words, input| shell.fed(words, input));
+    shell.broker.stop();
+    let shell = start(&data, &url(&trial), &[]);
+    await_states(|words| shell.ok(words), &["unclaimed"]);
+}
+
+#[test]
+fn an_old_snapshot_of_the_data_directory_deletes_nothing() {
+    let dir = scratch();
+    let [data, snapshot, store] = ["data", "snapshot", "store"].map(|name| dir.path().join(name));
+    let shell = start(&data, &url(&store), &[]);
+    shell.ok(CREATE);
+    await_states(|words| shell.ok(words), &["ready"]);
+    shell.broker.stop();
+    copy(&data, &snapshot);
+    let shell = start(&data, &url(&store), &[]);
+    shell.fed(PRODUCE, &records(0..20));
+    await_offload(|words| shell.ok(words));
+    until("the heartbeat names a point of the second process", || {
+        let heartbeat = fs::read_to_string(store.join("cuts/heartbeat")).unwrap_or_default();
+        heartbeat.split(' ').nth(4).and_then(|n| n.parse::<u64>().ok()) >= Some(2 << 32)
+    });
+    shell.broker.stop();
+    let chunks = files(&store.join("topics"));
+
+    let shell = start(&snapshot, &url(&store), &[]);
+    await_states(|words| shell.ok(words), &["behind"]);
+    shell.ok("store move --yes");
+    shell.fed(PRODUCE, &records(0..5));
+    await_offload(|words| shell.ok(words));
+    until("the objects are counted", || {
+        status(|words| shell.ok(words))["left_over_objects"].as_u64() > Some(chunks.len() as u64)
+    });
+    assert!(chunks.iter().all(|chunk| chunk.exists()));
+}
+
+#[test]
+fn a_restored_broker_deletes_what_it_releases_and_the_rest_on_command() {
+    let dir = scratch();
+    let [data, backup, restored, store] = ["a", "backup", "b", "store"].map(|n| dir.path().join(n));
+    let shell = start(&data, &url(&store), &[]);
+    fill(|words, input| shell.fed(words, input));
+    shell.broker.stop();
+    let inherited = files(&store.join("topics"));
+    copy(&data, &backup);
+    let shell = start(&data, &url(&store), &[]);
+    shell.fed(PRODUCE, &records(250..260));
+    await_offload(|words| shell.ok(words));
+    shell.broker.stop();
+    let mut later = files(&store.join("topics"));
+    later.retain(|chunk| !inherited.contains(chunk));
+    let (from, to, at) = (backup.display(), restored.display(), url(&store));
+    let restore = format!("restore {from} --data {to} --take-over {at} --force");
+    let out = sordini(restore.split(' '), "");
+    assert!(out.status.success(), "{}", text(&out.stderr));
+
+    let shell = start(&restored, &at, &[]);
+    let first = shell.ok("store skip history --offset 0 --force --yes --json");
+    let first: Value = serde_json::from_str(&first).expect("JSON");
+    assert_eq!(shell.ok(CONSUME), lines(first["end_offset"].as_u64().expect("an end") as _..250));
+    shell.ok("topic delete history");
+    shell.broker.stop();
+    let shell = start(&restored, &at, &[]);
+    until("the released chunks are deleted", || files(&store.join("topics")) == later);
+    until("the rest is counted", || status(|words| shell.ok(words))["left_over_objects"].is_u64());
+    assert!(metric(&shell, "sordini_remote_left_over_objects") >= later.len() as u64);
+    assert_fails(shell.run("store clean", ""), "add --yes");
+    assert_eq!(files(&store.join("topics")), later);
+    until("no object is left over", || {
+        shell.ok("store clean --yes");
+        status(|words| shell.ok(words))["left_over_objects"] == 0
+    });
+    assert!(files(&store.join("topics")).is_empty());
+}
+
+#[test]
+fn a_controller_without_the_keys_hands_over_and_is_reported() {
+    let store = scratch();
+    let keys = |id| if id == 1 { Vec::new() } else { options(&url(store.path())) };
+    let cluster = SecuredCluster::found(|_, id| keys(id));
+    await_states(|words| cluster.ok(2, words, ""), &["disabled", "ready", "ready"]);
+    until("a recovery point", || !files(&store.path().join("cuts/points")).is_empty());
+    cluster.ok(2, &format!("{CREATE} --replicas 1"), "");
+    until("the check fails for node 1", || {
+        text(&cluster.run(2, "cluster check", "").stdout).contains("node 1 does not upload")
+    });
+    let warned = text(&cluster.run(2, "cluster check", "").stderr);
+    assert!(warned.contains("history has a single replica"), "{warned}");
+}
