@@ -55,7 +55,8 @@ fn every_node_shows_the_whole_cluster_and_says_what_is_missing() {
     let single = visitors[0].when("topic?name=single", |body| body["records"] == partial("20"));
     assert_ne!(single["missing"], json!([]));
     let health = json!({
-        "partitions": 12, "offline": 1, "under_min_isr": 3, "under_replicated": 10, "reassigning": 0,
+        "partitions": 12, "offline": 1, "under_min_isr": 3, "under_replicated": 10,
+        "reassigning": 0,
     });
     for admin in &visitors {
         let cluster = admin.when("cluster", |body| {

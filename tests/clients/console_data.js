@@ -77,18 +77,6 @@ async function addInvoices(url, producer) {
   await producer.send({ topic: "wide", messages });
 }
 
-/** It stays open. */
-async function addTransaction(kafka) {
-  const producer = kafka.producer({
-    transactionalId: HOSTILE,
-    transactionTimeout: 900_000,
-    createPartitioner: kafkajs.Partitioners.DefaultPartitioner,
-  });
-  await producer.connect();
-  const transaction = await producer.transaction();
-  await transaction.send({ topic: "wide", messages: [{ partition: 50, value: "open" }] });
-}
-
 /** One is throttled to take many minutes, and one waits for node 3. */
 async function addReassignments(admin, producer) {
   const replicaAssignment = [0, 1].map((partition) => ({ partition, replicas: [1] }));
@@ -104,7 +92,7 @@ async function addReassignments(admin, producer) {
   await admin.alterPartitionReassignments({ topics: [{ topic: "moving", partitionAssignment }] });
 }
 
-/** Adds schemas, records, a transaction, an ACL, a group with a member, and reassignments. */
+/** Adds schemas, records, an ACL, a group with a member, and reassignments. */
 async function prepare({ broker, console: url }) {
   const kafka = new kafkajs.Kafka({
     brokers: [broker],
@@ -118,7 +106,6 @@ async function prepare({ broker, console: url }) {
   const schema = await addSchemas(url);
   const start = await addRecords(producer, schema);
   await addInvoices(url, producer);
-  await addTransaction(kafka);
   await consumer.subscribe({ topic: "orders" });
   await consumer.run({ autoCommit: false, eachMessage: async () => {} });
   // A fetch from beyond the end would make it reset the offset.

@@ -1,8 +1,7 @@
 //! The changes that need `--http-admin`.
 
 use super::column;
-use super::groups::connect;
-use super::nodes::{ADMIN, EVERYTHING, MARKED, Nodes, Visitor};
+use super::nodes::{ADMIN, EVERYTHING, MARKED, Nodes, Visitor, connect};
 use crate::broker::Broker;
 use crate::metrics::HTTP;
 use crate::process::until;

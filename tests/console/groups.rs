@@ -1,26 +1,13 @@
 //! Share and streams groups in the console and the REST proxy.
 
 use super::column;
-use super::nodes::Nodes;
+use super::nodes::{Nodes, connect};
 use crate::http;
 use crate::metrics::shown;
 use crate::process::until;
 use crate::share_tools::{join, settle, streams_member, take};
 use serde_json::json;
-use sordini_client::{Acknowledgement, ClientConfig, Cluster, Security};
-
-/// A client that logs in as admin.
-pub fn connect(nodes: &Nodes) -> Cluster {
-    let login = [
-        ("security.protocol", "SASL_PLAINTEXT"),
-        ("sasl.mechanism", "PLAIN"),
-        ("sasl.jaas.config", "P required username=\"admin\" password=\"pw\";"),
-    ];
-    let properties = login.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-    let security = Security::from_properties(&properties).unwrap();
-    let brokers = nodes.brokers[0].addr.to_string().parse().unwrap();
-    Cluster::connect(&brokers, ClientConfig { security, ..Default::default() }).unwrap()
-}
+use sordini_client::Acknowledgement;
 
 #[test]
 fn share_and_streams_groups_are_shown_and_reset() {

@@ -10,6 +10,7 @@ use crate::shell::{scratch, sordini, text};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
+use sordini_client::{ClientConfig, Cluster, Security};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -144,4 +145,17 @@ impl Nodes {
             self.ok(&format!("produce {topic} --partition {partition}"), &"record\n".repeat(10));
         }
     }
+}
+
+/// A client that logs in as admin.
+pub fn connect(nodes: &Nodes) -> Cluster {
+    let login = [
+        ("security.protocol", "SASL_PLAINTEXT"),
+        ("sasl.mechanism", "PLAIN"),
+        ("sasl.jaas.config", "P required username=\"admin\" password=\"pw\";"),
+    ];
+    let properties = login.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    let security = Security::from_properties(&properties).unwrap();
+    let brokers = nodes.brokers[0].addr.to_string().parse().unwrap();
+    Cluster::connect(&brokers, ClientConfig { security, ..Default::default() }).unwrap()
 }

@@ -5,10 +5,28 @@ mod nodes;
 
 use crate::clients::installed;
 use crate::metrics::shown;
+use crate::process::DEADLINE;
 use crate::shell::{root, text};
-use nodes::{ADMIN, Nodes};
+use nodes::{ADMIN, Nodes, connect};
 use serde_json::json;
+use sordini_client::producer::Transaction;
+use sordini_client::{Producer, ProducerConfig, Record};
 use std::process::Command;
+use std::time::Duration;
+
+/// As in tests/clients/console_data.js.
+const HOSTILE: &str = "<img src=x onerror=alert(1)>/?#%&\u{202e}\u{7}\"'";
+
+/// Leaves a transaction open in the last partition of `wide`.
+fn open_transaction(nodes: &Nodes) {
+    let (mut cluster, timeout) = (connect(nodes), Duration::from_secs(900));
+    let begun = cluster.with_retries(DEADLINE, |link| Transaction::begin(link, HOSTILE, timeout));
+    let transaction = Some(begun.expect("it begins"));
+    let config = ProducerConfig { transaction, ..Default::default() };
+    let mut producer = Producer::new(&mut cluster, "wide", config).expect("a producer");
+    producer.send(Record::new(b"open").with_partition(50)).expect("sent");
+    producer.close().expect("stored");
+}
 
 #[test]
 fn each_view_and_action_works_and_text_of_users_stays_text() {
@@ -22,6 +40,7 @@ fn each_view_and_action_works_and_text_of_users_stays_text() {
     nodes.ok("acl add alice read --topic orders", "");
     let admin = nodes.user(1, "admin");
     admin.register("prices-value", "\"double\"");
+    open_transaction(&nodes);
     nodes.brokers.pop();
     admin.when("cluster", |body| {
         let count = |name: &str| body["health"][name].as_i64().unwrap_or_default();

@@ -93,7 +93,8 @@ impl Figures {
             "name": &*topic.name, "id": topic.id.to_string(), "internal": topic.is_internal,
             "replication_factor": all.clone().map(Partition::replication_factor).min(),
             "health": partitions::health(all),
-            "records": records.to_json(), "bytes": bytes.to_json(), "remote_bytes": remote.to_json(),
+            "records": records.to_json(), "bytes": bytes.to_json(),
+            "remote_bytes": remote.to_json(),
         })
     }
 }

@@ -56,9 +56,9 @@ pub fn create_topic(survey: &Survey, creation: Creation) -> Result<Value, ApiErr
              offline while its node is down, and is lost with that node's disk."
         )
     });
-    Ok(
-        json!({ "name": name, "partitions": count, "replication_factor": factor, "warning": warning }),
-    )
+    Ok(json!({
+        "name": name, "partitions": count, "replication_factor": factor, "warning": warning,
+    }))
 }
 
 /// The body that produces a record.
