@@ -3,6 +3,7 @@
 mod custody;
 mod directory;
 mod plugins;
+mod reads;
 mod s3;
 
 use crate::broker::Broker;

@@ -58,7 +58,7 @@ pub struct Limits {
     pub scan_items_max: usize,
     /// Bytes of batches in a chunk of tiered storage. Uploads hold up to four times as much.
     pub chunk_bytes_max: u64,
-    /// Bytes of a chunk that one request reads, and one checksum covers.
+    /// Bytes of a chunk that one checksum covers, and so the least that a request reads.
     pub chunk_block_bytes: usize,
     /// Bytes that are cached of what was read from the object store.
     pub remote_cache_bytes: u64,
@@ -103,8 +103,8 @@ pub const DEFAULT: Limits = Limits {
     scan_items_max: 512,
     // One PUT suffices, so no multipart upload can leak.
     chunk_bytes_max: 16 << 20,
-    // What a consumer fetches of one partition by default.
-    chunk_block_bytes: 1 << 20,
+    // A small fetch then leaves nothing in the cache that could be evicted before the next.
+    chunk_block_bytes: 128 << 10,
     remote_cache_bytes: 64 << 20,
     store_timeout_ms: 15_000,
     // Below the 16 MiB at which a connection drops messages.

@@ -375,6 +375,7 @@ impl Node {
         self.coordinators.connection_closed(conn);
         self.deliveries.connection_closed(conn);
         self.replicas.pipelines.connection_closed(conn);
+        self.replicas.sending.connection_closed(&mut self.replicas.store, conn);
         self.clients.telemetry.connection_closed(conn);
     }
 

@@ -341,6 +341,7 @@ impl Shard {
                 Reply::Silence => session.answer(id.seq, None, &mut out.net, &mut done),
                 Reply::Close(why) => refuse(session, None, why, out),
             }
+            self.node.replicas.sending.on_response(id, session.unsent());
             self.ready.insert(id.conn);
         }
         for (id, reply) in of_peers {
@@ -615,6 +616,8 @@ impl Machine for Shard {
             Event::Sent { conn, bytes } => match self.sessions.get_mut(&conn) {
                 Some(session) => {
                     session.sent(bytes);
+                    let replicas = &mut self.node.replicas;
+                    replicas.sending.on_sent(&mut replicas.store, conn, bytes);
                     self.ready.insert(conn);
                 }
                 None => self.node.peers.sent(conn, bytes),
@@ -635,8 +638,7 @@ impl Machine for Shard {
         self.node.flush(&mut context(now, out));
         self.settle(now, out);
         self.audit.end_turn(&self.node);
-        let timeout_ms = self.node.local.limits.store_timeout_ms;
-        self.node.replicas.store_tasks.flush(now.mono, timeout_ms, &mut out.store);
+        self.node.replicas.flush_store(&self.node.local, now.mono, out);
         if self.node.replicas.speaks_to_peers(&self.node.local) {
             self.node.peers.flush(now.mono, out);
         }

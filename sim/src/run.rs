@@ -119,6 +119,8 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
     }
     world.run_until(within, "converged", "convergence", World::is_converged)?;
     world.audit()?;
+    world.audit_replays()?;
+    world.audit_disk_pressure()?;
     world.check_tool(fork)?;
     is_meaningful(world)
 }

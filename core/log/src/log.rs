@@ -102,6 +102,8 @@ pub(crate) struct Log {
     /// Segments that were replaced by what a cleaning has left. The checkpoint before the last one
     /// may name them yet.
     pub replaced: Vec<SegmentName>,
+    /// Deleted segments whose files stay while responses are sent from them.
+    pub pinned: Vec<SegmentName>,
     /// What the first listing of its directory must show.
     pub expected: Expected,
     /// Segments whose files were reported as missing.
@@ -181,6 +183,7 @@ impl Log {
             is_cleaned: false,
             cleaned: None,
             replaced: Vec::new(),
+            pinned: Vec::new(),
             expected: Expected::default(),
             missing: BTreeSet::new(),
         }

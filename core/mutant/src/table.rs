@@ -497,6 +497,26 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Sordini 98035f40",
     },
     Mutant {
+        id: "O30",
+        change: "read-ahead ignores the link to the store, and its requests time out",
+        known_from: "Sordini's tiered storage on a link of 400 kB/s",
+    },
+    Mutant {
+        id: "O31",
+        change: "what was read for a slow consumer expires before its next fetch",
+        known_from: "Sordini's tiered storage with a fetch every 12 s",
+    },
+    Mutant {
+        id: "O32",
+        change: "a segment is deleted while a response is sent from it",
+        known_from: "any deletion without a delay or a reference count",
+    },
+    Mutant {
+        id: "O33",
+        change: "uploaded segments stay on a full disk",
+        known_from: "any local retention that ignores free space",
+    },
+    Mutant {
         id: "O40",
         change: "a restore forgets the chunks before a lost tail",
         known_from: "Sordini 98035f40",

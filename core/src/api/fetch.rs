@@ -137,6 +137,7 @@ pub fn handle(
             reads: Vec::new(),
             outstanding: 0,
             is_extended: false,
+            awaits_store: false,
             has_idle: idle.is_some(),
         },
     ))

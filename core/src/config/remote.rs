@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 pub const REMOTE_ENABLE: &str = "remote.storage.enable";
 const CUT_INTERVAL: &str = "remote.log.recovery.point.interval.ms";
 const DELETE_ON_DISABLE: &str = "remote.log.delete.on.disable";
+/// A small local retention makes no smaller segments, since a chunk ends with its segment.
+const LOCAL_SEGMENT_BYTES_MIN: u32 = 8 << 20;
 
 /// A broker's settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,6 +99,15 @@ impl TopicConfig {
     /// Whether leaders upload new records, and drop old ones from their disks.
     pub fn uploads(&self) -> bool {
         self.tiering.is_enabled && !self.tiering.is_copy_disabled && !self.cleanup_compact
+    }
+
+    /// The size at which a segment rolls. Only whole segments leave the disk, so they must not be
+    /// much larger than `local.retention.bytes`.
+    pub(crate) fn local_segment_bytes(&self) -> u32 {
+        let is_set = self.uploads() && self.tiering.local_bytes != self.retention_bytes;
+        let local = self.tiering.local_bytes.filter(|_| is_set).map(u32::try_from);
+        let local = local.and_then(Result::ok).unwrap_or(u32::MAX);
+        self.segment_bytes.min(local.max(LOCAL_SEGMENT_BYTES_MIN))
     }
 }
 

@@ -7,6 +7,7 @@ use crate::config::share::ShareConfig;
 use crate::context::{Cap, Context};
 use crate::partition::aborted::{Aborted, Missing};
 use crate::replicas::Replicas;
+use crate::replicas::remote::Reader;
 use crate::share::window::{Claim, Rules, Span};
 use sordini_log::segment::OPENED_BYTES_MAX;
 use sordini_log::{Now, Offset, Read};
@@ -66,6 +67,10 @@ impl SharePartition {
                     break 'reads;
                 }
             }
+        }
+        if replicas.partition(self.key.log).has_manifest() {
+            let (reader, end) = (Reader::share(&self.key.group, false), Offset(self.window.end()));
+            replicas.remote_cache.advance(self.key.log, reader, end, cx.now());
         }
         if !records.is_empty() {
             self.note_lock(claim.until);

@@ -4,7 +4,7 @@ use super::partition::{Phase, SharePartition};
 use crate::config::share::OffsetReset;
 use crate::context::{Context, Suspicion, Ticket};
 use crate::replicas::Replicas;
-use crate::replicas::remote::Unavailable;
+use crate::replicas::remote::{Reader, Unavailable};
 use crate::seam::DiskResult;
 use crate::share::window::Window;
 use sordini_log::disk::{DiskOk, Found, OpKind};
@@ -45,7 +45,8 @@ impl SharePartition {
         };
         let timestamp = cx.turn.now.wall.0.saturating_sub(age_ms).max(0);
         let (timestamp, from) = search.next.get_or_insert((timestamp, start));
-        let mut remote = replicas.remote_reads(cx.local, cx.now(), log);
+        let reader = Reader::share(&self.key.group, true);
+        let mut remote = replicas.remote_reads(cx.local, cx.now(), log, reader);
         let (timestamp, from) = match remote.find(&mut TimeQuery::At(*timestamp), from) {
             Ok(Some(Found::Record { offset, .. })) => return self.begin_at(offset),
             Ok(_) => (*timestamp, *from),

@@ -10,7 +10,7 @@ use crate::context::{Context, Ticket};
 use crate::partition::aborted::Aborted;
 use crate::replicas::Replicas;
 use crate::replicas::reader::{LogReader, Piece};
-use crate::replicas::remote::Unavailable;
+use crate::replicas::remote::{Reader, Unavailable};
 use crate::seam::DiskResult;
 use sordini_log::{Mono, Offset, Read};
 use sordini_mutant::mutant;
@@ -184,7 +184,9 @@ impl SharePartition {
             return Batches::Later;
         }
         let bytes = pieces.read_bytes(self.reading.bytes_for(demand)).min(STEP_BYTES as u64);
-        match replicas.remote_reads(cx.local, cx.now(), self.key.log).read(offsets.start, bytes) {
+        let reader = Reader::share(&self.key.group, offsets.start.0 < self.window.end());
+        let mut remote = replicas.remote_reads(cx.local, cx.now(), self.key.log, reader);
+        match remote.read(offsets.start, bytes, bytes).0 {
             Ok(found) => {
                 self.reading.note_sizes(&found.batches);
                 Batches::Remote(found.batches, found.aborted)

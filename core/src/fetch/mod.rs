@@ -171,6 +171,8 @@ pub struct Fetch {
     pub has_idle: bool,
     /// Whether its deadline was extended for the object store, which happens once.
     pub is_extended: bool,
+    /// Whether it waits for the object store until its deadline, even if it has other records.
+    pub awaits_store: bool,
 }
 
 impl Fetch {

@@ -29,6 +29,11 @@ impl Node {
         self.local.me()
     }
 
+    /// The bytes that this process has requested from the object store for clients' reads.
+    pub fn remote_bytes_requested(&self) -> u64 {
+        self.replicas.remote_cache.requested_bytes
+    }
+
     /// The broker's configuration.
     pub fn config(&self) -> &BrokerConfig {
         &self.local.config

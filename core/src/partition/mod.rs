@@ -275,7 +275,7 @@ pub fn log_config(config: &TopicConfig) -> LogConfig {
     // What is being written is not compacted: it ends before its records have waited too long.
     let lag_ms = if config.cleanup_compact { config.compaction_lag_ms_max } else { u64::MAX };
     LogConfig {
-        segment_bytes: config.segment_bytes,
+        segment_bytes: config.local_segment_bytes(),
         segment_ms: config.segment_ms.min(lag_ms),
         index_bytes_max: config.segment_index_bytes,
         index_interval_bytes: config.index_interval_bytes,

@@ -10,7 +10,7 @@ use crate::partition::Partition;
 use crate::partition::aborted::Missing;
 use crate::replicas::Replicas;
 use crate::replicas::reader::Located;
-use crate::replicas::remote::Unavailable;
+use crate::replicas::remote::{Reader, Unavailable};
 use crate::waits::{Served, Wait};
 use sordini_log::disk::{DiskResult, OpKind};
 use sordini_log::{LogId, Mono, Offset, Read};
@@ -25,6 +25,8 @@ const SUSPECT_BYTES: u64 = 16 << 20;
 enum Behind {
     /// Nothing that may be read.
     Nothing,
+    /// Records in the object store, which a slow consumer has come back for.
+    Awaited,
     /// The index of aborted transactions is not loaded there.
     Unread,
     /// More than the request allows.
@@ -45,6 +47,15 @@ struct Evaluation {
     urgent: bool,
     /// Logs of which it must be read first which transactions were aborted.
     unread: Vec<LogId>,
+    /// Whether any partition has [`Behind::Awaited`].
+    is_awaited: bool,
+}
+
+impl Evaluation {
+    fn has_remote_records(&self) -> bool {
+        let has_records = |read: &PartRead| matches!(read.outcome, Outcome::Hot(_));
+        self.reads.iter().any(|read| read.remote.is_some() && has_records(read))
+    }
 }
 
 impl Reads {
@@ -58,29 +69,23 @@ impl Reads {
         fetch.targets.extend(self.fetch_sessions.take_woken(fetch.session, fetch.call.id));
         let look = self.read_partitions(
             replicas,
-            (cx.local, cx.now()),
+            (cx.local, cx.now(), Reader::Fetch(fetch.call.id.conn)),
             &fetch.targets,
             &fetch.reads,
             fetch.options,
         );
-        if !fetch.is_extended
-            && look.bytes == 0
-            && cx.local.stage == Stage::Serving
-            && look.reads.iter().any(|read| read.remote.is_some())
-        {
-            // A client that does not wait for new records still expects the old ones.
-            let lookup = Lookup { metadata: &replicas.metadata, config: &cx.local.config };
-            let deadline = cx.now().after_ms(lookup.number("remote.fetch.max.wait.ms") as u64);
-            fetch.options.deadline = fetch.options.deadline.max(deadline);
-            fetch.options.bytes_min = fetch.options.bytes_min.max(1);
-            fetch.is_extended = true;
-        }
+        extend_for_store(replicas, cx, &mut fetch, &look);
+        let over = cx.now() >= fetch.options.deadline;
+        let is_held = fetch.awaits_store && !over && !look.urgent && !look.has_remote_records();
         fetch.reads = look.reads;
-        fetch.outstanding = look.cold.len();
+        fetch.outstanding = if is_held { 0 } else { look.cold.len() };
         look.unread.into_iter().for_each(|log| replicas.load_aborted_index(cx.turn, log));
         if fetch.outstanding > 0 {
             for (slot, op) in look.cold {
                 let (log, _) = fetch.reads[slot].log.expect("only a log is located in");
+                if let Outcome::Locating { segment, .. } = fetch.reads[slot].outcome {
+                    replicas.sending.pin(&mut replicas.store, fetch.call.id, log, segment);
+                }
                 replicas.cold_reads().read_cold(
                     cx.turn,
                     log,
@@ -90,11 +95,10 @@ impl Reads {
             }
             return Served::Waits(Wait::Fetch(Box::new(fetch)));
         }
-        let over = cx.now() >= fetch.options.deadline;
         let nothing_to_wait_for = !fetch.has_idle && fetch.reads.iter().all(|r| r.log.is_none());
         let enough = look.bytes >= fetch.options.bytes_min;
-        if over || look.urgent || nothing_to_wait_for || enough {
-            return self.fetch_response(replicas, cx.local, cx.peers, cx.waits, fetch);
+        if over || look.urgent || nothing_to_wait_for || enough && !is_held {
+            return self.fetch_response(replicas, cx, fetch);
         }
         fetch.release();
         Served::Waits(Wait::Fetch(Box::new(fetch)))
@@ -114,7 +118,7 @@ impl Reads {
         };
         match fetch.targets.iter().zip(&fetch.reads).any(is_unusable) {
             true => self.fetch(replicas, cx, fetch),
-            false => self.fetch_response(replicas, cx.local, cx.peers, cx.waits, fetch),
+            false => self.fetch_response(replicas, cx, fetch),
         }
     }
 
@@ -155,14 +159,15 @@ impl Reads {
     fn read_partitions(
         &self,
         replicas: &mut Replicas,
-        (local, now): (&Local, Mono),
+        (local, now, reader): (&Local, Mono, Reader),
         targets: &[Target],
         earlier: &[PartRead],
         options: FetchOptions,
     ) -> Evaluation {
         let reads = Vec::with_capacity(targets.len());
+        let (cold, unread) = (Vec::new(), Vec::new());
         let mut look =
-            Evaluation { reads, cold: Vec::new(), bytes: 0, urgent: false, unread: Vec::new() };
+            Evaluation { reads, cold, bytes: 0, urgent: false, unread, is_awaited: false };
         let mut left = options.bytes_max;
         let mut lent_left = local.limits.unsent_bytes_max;
         for (slot, target) in targets.iter().enumerate() {
@@ -196,7 +201,7 @@ impl Reads {
             let limit = if first { None } else { Some(allowed) };
             let (read, op, behind) = Self::read_partition(
                 replicas,
-                (local, now),
+                (local, now, reader),
                 log,
                 target,
                 earlier.get(slot),
@@ -204,6 +209,7 @@ impl Reads {
                 (limit, lent_left),
             );
             look.urgent |= behind == Behind::Unlent;
+            look.is_awaited |= behind == Behind::Awaited;
             look.unread.extend((behind == Behind::Unread).then_some(log));
             // Where there is more, what may be read is there, though whole batches may not fill it.
             let there = if behind <= Behind::Unread { 0 } else { allowed };
@@ -232,7 +238,7 @@ impl Reads {
     /// first batch is returned however large it is. `lent_max` bounds the bytes from the cache.
     fn read_partition(
         replicas: &mut Replicas,
-        (local, now): (&Local, Mono),
+        (local, now, reader): (&Local, Mono, Reader),
         log: LogId,
         target: &Target,
         earlier: Option<&PartRead>,
@@ -278,10 +284,13 @@ impl Reads {
                 return (read, None, Behind::Nothing);
             }
         };
+        let local_start = partition.start();
         if from >= until || limit == Some(0) {
+            if from < local_start {
+                replicas.remote_reads(local, now, log, reader).remind(from);
+            }
             return (read, None, Behind::Nothing);
         }
-        let local_start = partition.start();
         if options.read_committed {
             match partition.transactions.aborted.missing(from, until) {
                 None => {}
@@ -296,13 +305,16 @@ impl Reads {
         let wanted = target.bytes_max.max(0) as u64;
         let allowed = limit.unwrap_or(wanted.min(options.bytes_max));
         let [bytes_max, lent] = [allowed, lent_max].map(|n| u32::try_from(n).unwrap_or(u32::MAX));
-        let (mut op, mut behind) = (None, Behind::Nothing);
+        let (mut op, mut behind, mut has_paused) = (None, Behind::Nothing, false);
         let read_from = |from| {
             read.remote = (from < local_start).then(Vec::new);
             let Some(aborted) = &mut read.remote else {
                 return Source::Local(replicas.store.read_lent(log, from, until, bytes_max, lent));
             };
-            let found = replicas.remote_reads(local, now, log).read(from, allowed.min(lent_max));
+            let mut remote = replicas.remote_reads(local, now, log, reader);
+            let usual = wanted.min(options.bytes_max);
+            let (found, was_away) = remote.read(from, allowed.min(lent_max), usual);
+            has_paused |= was_away;
             Source::Remote(found.map(|found| {
                 *aborted = found.aborted;
                 (found.batches.into_iter().map(Batch::into_bytes).collect(), found.next)
@@ -312,6 +324,10 @@ impl Reads {
             Source::Remote(Err(Unavailable::Pending)) if local.stage == Stage::Draining => {
                 Outcome::Error(ReadError::NotLeader)
             }
+            Source::Remote(Err(Unavailable::Pending)) if has_paused => {
+                behind = Behind::Awaited;
+                Outcome::Empty
+            }
             Source::Remote(Err(Unavailable::Pending)) | Source::Local(Read::Empty) => {
                 Outcome::Empty
             }
@@ -320,7 +336,7 @@ impl Reads {
                     let behind = Target { offset: from.0 as i64 + 1, ..target.clone() };
                     return Self::read_partition(
                         replicas,
-                        (local, now),
+                        (local, now, reader),
                         log,
                         &behind,
                         earlier,
@@ -354,6 +370,29 @@ impl Reads {
         };
         (read, op, behind)
     }
+}
+
+/// Gives a fetch `remote.fetch.max.wait.ms` for the object store, once.
+fn extend_for_store(
+    replicas: &Replicas,
+    cx: &Context<'_, '_>,
+    fetch: &mut Fetch,
+    look: &Evaluation,
+) {
+    let is_ready = look.bytes >= fetch.options.bytes_min.max(1) || !look.cold.is_empty();
+    // Others may need the room before a slow consumer comes again, so it must get its records now.
+    let awaits_store = fetch.reads.is_empty() && look.is_awaited && is_ready;
+    // A client that does not wait for new records still expects the old ones.
+    let is_empty = look.bytes == 0 && look.reads.iter().any(|read| read.remote.is_some());
+    if fetch.is_extended || cx.local.stage != Stage::Serving || !(awaits_store || is_empty) {
+        return;
+    }
+    let lookup = Lookup { metadata: &replicas.metadata, config: &cx.local.config };
+    let deadline = cx.now().after_ms(lookup.number("remote.fetch.max.wait.ms") as u64);
+    let options = &mut fetch.options;
+    options.deadline = if awaits_store { deadline } else { options.deadline.max(deadline) };
+    options.bytes_min = options.bytes_min.max(1);
+    (fetch.is_extended, fetch.awaits_store) = (true, awaits_store);
 }
 
 /// Whether it is no longer known which of the records were aborted. While the disk read, retention,

@@ -2,17 +2,17 @@
 
 use super::Reads;
 use crate::base::Needs;
-use crate::context::Local;
+use crate::context::Context;
 use crate::fetch::session::SessionUse;
 use crate::fetch::{
     Fetch, FetchOptions, Outcome, PartRead, ReadError, Target, TopicKey, check_epoch,
 };
 use crate::metadata::draft::Broker;
-use crate::peers::Peers;
 use crate::replicas::Replicas;
+use crate::replicas::remote::Reader;
 use crate::response::{Response, read_error_code};
 use crate::seam::Part;
-use crate::waits::{Served, Waits};
+use crate::waits::Served;
 use sordini_btree::BTreeMap;
 use sordini_log::Offset;
 use sordini_wire::batch::BatchView;
@@ -31,11 +31,10 @@ impl Reads {
     pub(super) fn fetch_response(
         &mut self,
         replicas: &mut Replicas,
-        local: &Local,
-        peers: &mut Peers,
-        waits: &Waits,
+        cx: &mut Context<'_, '_>,
         fetch: Fetch,
     ) -> Served {
+        let (now, local, peers, waits) = (cx.now(), cx.local, &mut *cx.peers, &*cx.waits);
         let Fetch { call, options, targets, session, reads, .. } = fetch;
         let session_id = match session {
             SessionUse::None => 0,
@@ -61,6 +60,9 @@ impl Reads {
                 true => aborted_in(replicas, target, &read),
                 false => Vec::new(),
             };
+            if let Some((log, next)) = log.filter(|_| read.remote.is_some()).zip(end_of(&read)) {
+                replicas.remote_cache.advance(log, Reader::Fetch(call.id.conn), next, now);
+            }
             let idle_on = log.filter(|_| is_caught_up(replicas, target, &read, options));
             let before = bytes;
             let mut data = partition_data(target, read, options, &mut files, &mut bytes);
@@ -126,16 +128,21 @@ fn is_caught_up(
     })
 }
 
-/// The aborted transactions among the records that were read, which the client skips.
-fn aborted_in(replicas: &Replicas, target: &Target, read: &PartRead) -> Vec<AbortedTransaction> {
-    let until = match &read.outcome {
+/// The offset after the batches that were read, if there are any.
+fn end_of(read: &PartRead) -> Option<Offset> {
+    match &read.outcome {
         Outcome::Hot(batches) => {
             let last = batches.last().and_then(|bytes| BatchView::parse(bytes).ok());
             last.map(|batch| Offset(batch.next_offset() as u64))
         }
         Outcome::Cold { slice, .. } => Some(slice.next),
         _ => None,
-    };
+    }
+}
+
+/// The aborted transactions among the records that were read, which the client skips.
+fn aborted_in(replicas: &Replicas, target: &Target, read: &PartRead) -> Vec<AbortedTransaction> {
+    let until = end_of(read);
     let partition = read.log.and_then(|(log, _)| replicas.partitions.get(&log));
     let local = until.zip(partition).filter(|_| read.remote.is_none());
     let from = Offset(target.offset.max(0) as u64);

@@ -5,7 +5,7 @@ use crate::context::{Local, Stage, Suspicion, Ticket, TurnContext};
 use crate::fetch::ReadError;
 use crate::offsets::{Lookup, Search, Timed};
 use crate::replicas::Replicas;
-use crate::replicas::remote::Unavailable;
+use crate::replicas::remote::{Reader, Unavailable};
 use crate::response::read_error_code;
 use crate::waits::{Served, Wait, Waits};
 use sordini_log::Lookup as TimeLookup;
@@ -111,7 +111,8 @@ impl Reads {
         {
             return lookup.answers.fill(slot, Err(ReadError::NotLeader), None);
         }
-        let mut remote = replicas.remote_reads(local, ctx.now.mono, log);
+        let reader = Reader::Lookup(lookup.answers.call.id.conn);
+        let mut remote = replicas.remote_reads(local, ctx.now.mono, log, reader);
         let answer = match remote.find(&mut search.query, &mut search.from) {
             Ok(None) => return continue_search(replicas, ctx, lookup, slot, search),
             // The local start may have passed the end of the search meanwhile.

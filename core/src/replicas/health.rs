@@ -119,6 +119,11 @@ impl Health {
         self.metadata.ticks >= CUT_OFF_TICKS
     }
 
+    /// Whether this node had all of the controller's metadata at the last tick.
+    pub(super) fn has_current_metadata(&self) -> bool {
+        self.metadata.position.is_none()
+    }
+
     pub(super) fn is_stalled(&self) -> bool {
         self.is_stalled
     }

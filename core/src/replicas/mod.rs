@@ -34,6 +34,7 @@ pub(crate) mod remote;
 mod replication;
 mod responses;
 mod send_queue;
+mod sending;
 pub(crate) mod snapshots;
 mod storage;
 mod store;
@@ -65,8 +66,9 @@ use pipelines::Pipelines;
 use producer_count::ProducerCount;
 use quiescence::NodeWatch;
 use reader::ColdReads;
-use remote::{RemoteCache, StoreTasks};
+use remote::{ReadWarnings, RemoteCache, StoreTasks};
 use send_queue::SendQueue;
+use sending::Sending;
 use snapshots::Snapshots;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Epoch, LogId, Mono, Storage, StorageConfig};
@@ -106,8 +108,10 @@ pub(crate) struct Replicas {
     pub throttle: Throttle,
     follower_reads: FollowerReads,
     pub snapshots: Snapshots,
+    pub sending: Sending,
     pub store_tasks: StoreTasks,
     pub remote_cache: RemoteCache,
+    read_warnings: ReadWarnings,
     /// Tiered logs whose leader may have something to propose or to upload.
     pub tiered_changes: BTreeSet<LogId>,
 }
@@ -139,8 +143,10 @@ impl Replicas {
             throttle: Throttle::default(),
             follower_reads: FollowerReads::default(),
             snapshots: Snapshots::default(),
+            sending: Sending::default(),
             store_tasks: StoreTasks::default(),
             remote_cache: RemoteCache::default(),
+            read_warnings: ReadWarnings::default(),
             tiered_changes: BTreeSet::new(),
         }
     }

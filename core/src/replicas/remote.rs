@@ -1,19 +1,30 @@
 //! The replicas' side of tiered storage: they follow their manifests, and read from the store.
 
 mod cache;
+mod eviction;
+mod link;
+mod loader;
 mod reads;
+mod streams;
 mod tasks;
+mod warnings;
 
 pub(crate) use cache::{RemoteCache, Unavailable};
 pub(crate) use reads::RemoteReads;
+pub(crate) use streams::Reader;
 pub use tasks::StoreCounts;
 pub(crate) use tasks::{CustodyTask, CutTask, Purpose, StoreTasks};
+pub(crate) use warnings::ReadWarnings;
 
 use super::Replicas;
 use super::events::Assignment;
 use crate::context::Local;
 use crate::peers::Peers;
+use crate::seam::Outbox;
+use crate::seam::store::StoreResult;
 use crate::waits::Waits;
+use cache::Part;
+use loader::Loader;
 use sordini_log::{LogId, Mono, Now, Offset};
 use sordini_marks::Mark;
 use sordini_wire::batch::Marker;
@@ -25,9 +36,32 @@ impl Replicas {
         local: &'a Local,
         now: Mono,
         log: LogId,
+        reader: Reader,
     ) -> RemoteReads<'a> {
+        let Replicas { remote_cache: cache, partitions, metadata, .. } = self;
+        RemoteReads { cache, partition: partitions.at(log), metadata, local, reader, now }
+    }
+
+    /// A request for a client's read has completed.
+    pub(crate) fn on_remote_read(
+        &mut self,
+        waits: &mut Waits,
+        now: Mono,
+        part: Part,
+        result: StoreResult,
+    ) {
+        let failure = self.remote_cache.on_read(&mut self.store_tasks, waits, now, part, result);
+        failure.into_iter().for_each(|failure| self.read_warnings.note(failure, &self.health));
+    }
+
+    /// End of a turn, after its last read: sends the requests to the store.
+    pub(crate) fn flush_store(&mut self, local: &Local, now: Mono, out: &mut Outbox) {
         let Replicas { remote_cache: cache, store_tasks: tasks, partitions, metadata, .. } = self;
-        RemoteReads { cache, tasks, partition: partitions.at(log), metadata, local, now }
+        if cache.is_dirty {
+            Loader { cache, tasks, partitions, metadata, local, now, census: None }.run();
+        }
+        self.store_tasks.flush(now, local.limits.store_timeout_ms, &mut out.store);
+        out.facts.extend(self.read_warnings.take(local, &self.metadata, &self.health, now));
     }
 
     /// Gives a partition its committed manifest. Returns whether it had none before.

@@ -145,6 +145,7 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     (RESTORED, "a restore or import has what was committed, no more, and harms no other file"),
     (TIERS, "manifests are dense, their objects exist, no others leak, and disks are emptied"),
     (KEPT, "no deletion in the object store removes the last copy of a record that must stay"),
+    (REPLAYS, "consumers of offloaded records advance at any pace, and are downloaded once"),
     ("harness", "the run acknowledges some work, and its faults have a target"),
 ];
 
@@ -184,6 +185,9 @@ pub const RESTORED: &str = "restored_whole";
 pub const TIERS: &str = "tiers_whole";
 /// The check of deletions in the object store.
 pub const KEPT: &str = "records_kept";
+
+/// The check of slow consumers and narrow links.
+pub const REPLAYS: &str = "replays_advance";
 
 /// Which checks a scenario wants.
 #[derive(Clone, Debug)]

@@ -36,6 +36,8 @@ pub struct Causes {
     pub given_up: BTreeMap<(String, i32), Vec<Range<u64>>>,
     /// By node: until when it has lacked the keys of tiered storage.
     pub keyless: BTreeMap<u32, Nanos>,
+    /// Whether the response at hand is a Fetch that has waited for the object store in vain.
+    pub has_awaited_store: bool,
     /// What was accepted so far.
     pub tolerated: Tolerated,
 }

@@ -5,7 +5,7 @@
 //! So whoever was told something between two moments knows every value that the broker can have gone by.
 
 use super::propagation::Propagation;
-use super::{Extent, Ledger, Part, Place, Retention, TopicNo};
+use super::{Ledger, Place, Retention, TopicNo};
 use sordini_btree::BTreeMap;
 
 /// A value; none is what the broker says for topics that say nothing.
@@ -205,15 +205,5 @@ impl Ledger {
         let all = touched.flat_map(|setting| self.numbers(setting, 1, (0, Ms::MAX)));
         let queues = self.shares.groups.values().filter_map(|group| group.settings.queue_insync);
         all.chain(queues.map(|n| n as i64)).fold(self.insync_replicas_min, i64::max) as usize
-    }
-
-    /// Whether any segment may have been dropped by now.
-    pub fn may_drop(&self) -> bool {
-        let asked = |(part, e): (&Part, &Extent)| {
-            e.ceiling > 0 || e.open > 0 || self.may_expire(part.topic)
-        };
-        // A topic that was deleted takes its segments along.
-        let deleted = self.incarnations.all.iter().any(|one| one.may_be_gone);
-        self.retention.is_on() || deleted || self.extents.iter().any(asked)
     }
 }

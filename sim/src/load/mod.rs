@@ -35,6 +35,7 @@ mod poll;
 mod produce;
 mod producer_ids;
 mod recreate;
+pub mod replay;
 mod resubscribe;
 pub(crate) mod rights;
 mod seek;
@@ -109,6 +110,10 @@ pub trait Load: fmt::Debug + Send + Sync {
     /// Broker settings that it needs; a scenario may override them.
     fn settings(&self) -> &'static [(&'static str, &'static str)] {
         &[]
+    }
+    /// The replay that it wants measured after the final audit.
+    fn replay(&self) -> Option<replay::ReplayPlan> {
+        None
     }
     /// Whether it wants to know what comes back. Without, whatever comes is dropped.
     fn listens(&self) -> bool {
@@ -283,6 +288,7 @@ pub const LOADS: &[Row] = &[
     produce::ROW,
     producer_ids::ROW,
     recreate::ROW,
+    replay::ROW,
     resubscribe::ROW,
     rights::ROW,
     seek::ROW,
@@ -380,10 +386,12 @@ impl ClientContext<'_> {
         self.ledger.configs.propagation.lagged(self.asked_ms(asked))
     }
 
-    /// Whether a Fetch may be empty because `remote.fetch.max.wait.ms` has passed.
+    /// Whether a Fetch may be empty because `remote.fetch.max.wait.ms` has passed. The world then
+    /// requires a cause for that.
     pub fn may_have_awaited_store(&mut self, asked: &Asked) -> bool {
         let has_waited = self.ledger.is_tiered && self.now >= asked.at + self.ledger.soonest(500);
-        self.ledger.tolerates("a fetch that timed out on the object store", has_waited)
+        self.ledger.causes.has_awaited_store = has_waited;
+        has_waited
     }
 
     /// Whether `code` is a retriable error that only a cluster may return.

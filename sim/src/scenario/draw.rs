@@ -10,6 +10,7 @@ use super::file_system::{self, DRAWN_HERE};
 use super::focus::Focus;
 use super::queues;
 use super::recycling;
+use super::replays;
 use super::shape::{DESTRUCTIVE, GARBLED_JOURNAL, Shape};
 use super::tiering;
 use crate::chance::{Chance, Entity, Purpose};
@@ -87,6 +88,7 @@ fn text(seed: u64) -> String {
     queues::draw(seed, &mut out, shape);
     recycling::draw(seed, &mut out, shape);
     tiering::draw(seed, &mut out, shape);
+    replays::draw(seed, &mut out);
     out
 }
 
@@ -355,7 +357,9 @@ const STATEFUL: &[&str] =
 
 /// Always a producer; every other load in some runs.
 fn loads(chance: &mut Chance, out: &mut String, shape: &Shape) {
-    let elsewhere = [features::DRAWN_HERE, queues::DRAWN_HERE, tiering::DRAWN_HERE].concat();
+    let elsewhere =
+        [features::DRAWN_HERE, queues::DRAWN_HERE, replays::DRAWN_HERE, tiering::DRAWN_HERE]
+            .concat();
     let is_allowed = |name| shape.allows(name) && !elsewhere.contains(&name);
     for row in LOADS.iter().filter(|row| is_allowed(row.name)) {
         let one_in = match row.name {

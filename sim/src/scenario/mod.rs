@@ -37,6 +37,7 @@ mod focus;
 mod params;
 mod queues;
 mod recycling;
+mod replays;
 mod restore;
 mod shape;
 mod sizes;

@@ -236,18 +236,6 @@ impl World {
                 if self.nodes[node as usize].platter.counts.bites > bites {
                     continue; // bytes were found to be bad when they were about to be sent
                 }
-                let mut replicas = self.nodes[node as usize].shard.node().partitions().values();
-                if replicas.any(|p| {
-                    leads(p, topic, part) && (p.log_start().wire()..p.start().wire()).contains(&at)
-                }) {
-                    self.ledger.tolerates("a segment that was offloaded before its send", true);
-                    continue;
-                }
-                let start = self.log_start(conn, topic, part)?;
-                if start > at && self.may_expire(part) {
-                    at = start; // the segment went after it was found in, and before it was sent
-                    continue;
-                }
             }
             let answer = wire::fetched_by(&mut asked?, 12, part, names)?;
             if answer == Err(1) && self.may_expire(part) {

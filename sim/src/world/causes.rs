@@ -68,6 +68,24 @@ impl World {
             && (self.was_store_troubled(asked.at) || self.was_store_slow(asked.at) || has_losses)
     }
 
+    /// Whether the store can have taken longer than a fetch waits for it: by its own fault, because
+    /// the node was stopped or its cache was full, or because a new leader lacked its claim.
+    fn explains_empty_fetch(&self, asked: &Asked) -> bool {
+        let is_short = |node: &super::Node| {
+            let status = node.shard.node().tiering_status(node.clock.mono(self.now));
+            status.cache_bytes > self.scenario.limits.remote_cache_bytes / 2
+        };
+        let is_unclaimed = |node: &super::Node| {
+            let mut all = node.shard.node().partitions().values();
+            all.any(|partition| partition.leads().is_some() && !partition.knows_log_start())
+        };
+        self.is_delayed_by_store(asked)
+            || self.scenario.cluster && self.ledger.causes.failover_at + RECOVERY >= asked.at
+            || self.nodes.iter().any(|node| {
+                node.disturbed_until >= Some(asked.at) || is_short(node) || is_unclaimed(node)
+            })
+    }
+
     /// Whether a storage error in response to this request has a cause.
     fn explains_storage_error(&self, asked: &Asked, read: Option<&Read>) -> bool {
         let since = asked.at.saturating_sub(self.ledger.latest(SPACE_RETRY_MS));
@@ -87,6 +105,13 @@ impl World {
         (asked, read): (&Asked, Option<&Read>),
         outcome: Outcome,
     ) -> Result<(), Failure> {
+        if std::mem::take(&mut self.ledger.causes.has_awaited_store) {
+            let is_explained = self.explains_empty_fetch(asked);
+            if !self.ledger.tolerates("a fetch that timed out on the object store", is_explained) {
+                let what = format!("client {client}'s {asked:?} lacks records without a cause");
+                return Err(Failure::new(CAUSED, what));
+            }
+        }
         let (Outcome::Unknown(code) | Outcome::Refused(code)) = outcome else { return Ok(()) };
         let (name, is_explained) = match ErrorCode(code) {
             ErrorCode::CORRUPT_MESSAGE => {

@@ -25,6 +25,8 @@
 //! | `share_audit`, `streams_audit` | last members, who must get every record and every task |
 //! | `kafka_audit` | the records of groups against Kafka's rules for loading them |
 //! | `share_costs` | what a share group reads for a backlog, and what its members keep |
+//! | `replay_audit` | the progress of slow consumers of offloaded records, and their downloads |
+//! | `pressure_audit` | tiered records on a full disk |
 //! | `index_audit` | index files against their segments |
 //! | `idle_audit` | what an idle node must have let go |
 //! | `journal_audit` | seals, and the report of a corrupt commit batch |
@@ -69,8 +71,10 @@ mod net;
 mod node;
 mod old_disks;
 mod owed;
+mod pressure_audit;
 mod quiesce;
 mod recorded;
+mod replay_audit;
 mod replica_audit;
 mod replicas;
 mod resizing;

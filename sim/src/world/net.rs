@@ -3,13 +3,12 @@
 use super::{Actor, Kind, World, WorldEvent};
 use crate::failure::Failure;
 use crate::heap::Nanos;
-use crate::ledger::groups::TRANSACTIONS;
 use crate::link::{Link, Piece};
 use crate::marks::Mark;
 use bytes::{Bytes, BytesMut};
-use sordini_core::seam::{CloseReason, ConnId, DiskErrorKind, Event, FileName, ListenerId, NetOp};
-use sordini_log::disk::LogFile;
-use sordini_log::segment::Segment;
+use sordini_core::seam::{CloseReason, ConnId, DiskErrorKind, Event, ListenerId, NetOp};
+use sordini_log::storage::PINNED_MS_MAX;
+use sordini_log::{Generation, LogId};
 use std::net::{Ipv4Addr, SocketAddr};
 
 /// A write is not shorter than this, however small the client's window is: each is an event.
@@ -410,7 +409,7 @@ impl World {
                     self.send_pieces(conn, bytes);
                 }
                 Err(e) => {
-                    // A segment that was dropped between the answer and its sending, or its whole topic, or the directory has to be
+                    // A segment that was replaced between the answer and its sending, or its whole topic, or the directory has to be
                     // told again whose it is: the client asks again. Else bytes that are bad for no reason, or a file that is gone
                     // from a disk that never failed.
                     let platter = &self.nodes[id as usize].platter;
@@ -418,7 +417,7 @@ impl World {
                     let met = platter.counts.faults != before.faults || platter.is_bitten(e.log);
                     let gone =
                         matches!(e.error.kind, DiskErrorKind::NotFound | DiskErrorKind::Stale);
-                    let dropped = self.ledger.may_drop() || self.is_deleted(id, &e.slice.file);
+                    let dropped = self.may_be_gone(conn, e.log, e.generation);
                     let nameless =
                         e.error.kind == DiskErrorKind::Stale && platter.is_nameless(e.log);
                     let excused = met || nameless || gone && dropped;
@@ -440,16 +439,16 @@ impl World {
         }
     }
 
-    /// Whether a file is gone by topic deletion, reassignment, repair or its load's cleanup policy.
-    fn is_deleted(&self, id: u32, file: &FileName) -> bool {
-        let FileName::Log(dir, kind) = file else { return false };
-        let topic = dir.name.rsplit_once('-').map_or("", |(topic, _)| topic);
-        if topic.starts_with(TRANSACTIONS) || self.scenario.cluster || self.ledger.is_tiered {
-            let storage = self.nodes[id as usize].shard.node().storage();
-            let is_it = |s: &Segment| *kind == LogFile::Segment(s.name());
-            return !storage.contains(dir.log) || !storage.segments(dir.log).iter().any(is_it);
-        }
-        self.ledger.may_be_deleted(id, topic) && !self.nodes[id as usize].platter.has_log(dir)
+    /// Whether a file may be gone that a response is sent from: with its log, by a truncation, a
+    /// compaction or a repair, or because the client has taken too long. Retention, DeleteRecords
+    /// and offloading wait for the response.
+    fn may_be_gone(&self, conn: ConnId, log: LogId, generation: Generation) -> bool {
+        let Some(link) = self.links.find(conn) else { return true };
+        let storage = self.nodes[link.node as usize].shard.node().storage();
+        !storage.contains(log)
+            || storage.generation(log) != generation
+            || storage.round(log) > 0
+            || self.now >= link.accepted + self.ledger.soonest(PINNED_MS_MAX)
     }
 
     fn send_pieces(&mut self, conn: ConnId, mut bytes: Bytes) {

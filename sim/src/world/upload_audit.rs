@@ -12,6 +12,8 @@ use sordini_log::Offset;
 pub(super) struct Uploads {
     /// The last chunk that each node has sent for a partition, and how many tails since.
     last: BTreeMap<(u32, PartitionId), (ChunkName, u32)>,
+    /// The last tail that each node has sent for a partition.
+    tails: BTreeMap<(u32, PartitionId), ChunkName>,
     /// Chunks that were uncommitted when their node began a tail.
     overtaken: BTreeSet<ChunkName>,
     /// The last committed change of each manifest.
@@ -23,7 +25,9 @@ impl Uploads {
     pub fn on_put(&mut self, node: u32, metadata: &Metadata, key: &str) {
         if let Some((place, name)) = ChunkName::parse(key) {
             self.last.insert((node, place), (name, 0));
-        } else if let Some((place, _)) = ChunkName::parse_tail(key)
+        } else if let Some((place, tail)) = ChunkName::parse_tail(key)
+            // A retry is no new tail.
+            && self.tails.insert((node, place), tail) != Some(tail)
             && let Some((name, tails)) = self.last.get_mut(&(node, place))
         {
             *tails += 1;

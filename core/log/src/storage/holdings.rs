@@ -69,7 +69,7 @@ impl Storage {
             let name = |file| FileName::Log(log.dir.clone(), file).path();
             let unnamed = log.cleaned.iter().flat_map(|unnamed| &unnamed.cleaned.segments);
             let segments = log.segments.iter().chain(unnamed).map(Segment::name);
-            let segments = segments.chain(log.replaced.iter().copied());
+            let segments = segments.chain(log.replaced.iter().chain(&log.pinned).copied());
             let files = segments.flat_map(SegmentName::all_files);
             files.chain([LogFile::Metadata]).map(name).collect()
         };

@@ -24,6 +24,7 @@ mod mend;
 mod missing;
 mod notes;
 pub mod offline;
+mod pins;
 mod reindex;
 mod remove;
 mod replay;
@@ -42,6 +43,7 @@ pub use crate::checkpoint::Section;
 pub use crate::config::{RecycleConfig, StorageConfig};
 pub use crate::time_read::{Latest, TimeQuery};
 pub use holdings::{Holdings, Levels};
+pub use pins::PINNED_MS_MAX;
 
 pub use notes::{Lookup, Note, Read, Recovered, RecoveredLog, Replay, Replayed, Room};
 
@@ -62,6 +64,7 @@ use checkpointing::Checkpointing;
 use eviction::Arrivals;
 use life::Stage;
 use mend::Mending;
+use pins::Pins;
 use reindex::Reindex;
 use remove::Removals;
 use room::Space;
@@ -104,6 +107,7 @@ pub struct Storage {
     checkpointing: Checkpointing,
     removals: Removals,
     spares: Spares,
+    pins: Pins,
     spellings: Spellings,
     sweep: Sweep,
     /// Clean-up operations that failed, or left foreign files behind.
@@ -154,6 +158,7 @@ impl Storage {
             checkpointing: Checkpointing::default(),
             removals: Removals::default(),
             spares: Spares::default(),
+            pins: Pins::default(),
             spellings: Spellings::default(),
             sweep: Sweep::default(),
             cleanup_failures: 0,
@@ -222,7 +227,8 @@ impl Storage {
         let times = [self.journal.deadline(), writes, self.space.deadline(), sweep];
         let expiry = self.cached.expire_at.filter(|_| self.is_serving());
         let spares = self.spares.deadline().filter(|_| self.is_serving());
-        times.into_iter().chain([replaced, expiry, spares]).flatten().min()
+        let pins = self.pins.deadline().filter(|_| self.is_serving());
+        times.into_iter().chain([replaced, expiry, spares, pins]).flatten().min()
     }
 
     /// Makes a log. Its id must never have been used. True once the returned group is durable; its

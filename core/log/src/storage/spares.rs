@@ -74,9 +74,8 @@ impl Storage {
 
     /// Keeps the file of a segment below the log start offset, if the log is likely to need it.
     pub(super) fn keep_spare(&mut self, now: Now, id: LogId, segment: &Segment) -> bool {
-        if self.log_mut(id).writer.recycled.take_if(|file| file.segment == segment.base).is_some() {
+        if self.forget_recycled(id, segment.base) {
             // Its old bytes have an earlier deadline.
-            self.spares.forget_reused(id);
             return false;
         }
         let (log, config) = (self.log(id), self.config.recycle);
@@ -94,6 +93,12 @@ impl Storage {
             self.spares.bytes = bytes;
         }
         is_kept
+    }
+
+    /// Whether a deleted segment was being written to a recycled file.
+    pub(super) fn forget_recycled(&mut self, id: LogId, base: Offset) -> bool {
+        let file = self.log_mut(id).writer.recycled.take_if(|file| file.segment == base);
+        file.inspect(|_| self.spares.forget_reused(id)).is_some()
     }
 
     /// Before a log's next piece: if that begins a segment, gives it a spare.

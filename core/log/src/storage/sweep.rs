@@ -188,7 +188,7 @@ fn sweep_log(log: &mut Log, entries: &[DirEntry], out: &mut Vec<DiskOp>) {
         if is_of_cleaning(log, name) {
             continue;
         }
-        if log.replaced.contains(&name) {
+        if log.replaced.contains(&name) || log.pinned.contains(&name) {
             continue; // it has its time
         }
         let known = log.segments.binary_search_by_key(&name, Segment::name).is_ok();

@@ -69,6 +69,7 @@ impl Storage {
         }
         // The new log may come to the names and offsets of its spares.
         self.spares.expire(log);
+        self.pins.expire(log);
         let seq = self.cut(log, self.start(log), frame);
         self.after.push_back((seq, After::Unlink(log, unnamed)));
         let entry = self.logs.get_mut(&log).expect("the log exists");

@@ -150,6 +150,7 @@ impl Storage {
     pub(super) fn pump(&mut self, now: Now, out: &mut Vec<DiskOp>) {
         self.writes.pieces_max = self.config.pieces_max;
         self.release_spares(now, out);
+        self.release_pinned(now, out);
         if self.space.must_wait(now) {
             return;
         }
@@ -331,7 +332,11 @@ impl Storage {
         let gone = log.drop_below_start();
         log.invariants();
         for segment in gone {
-            let is_kept = self.log(id).has_files(&segment) && self.keep_spare(now, id, &segment);
+            let has_files = self.log(id).has_files(&segment);
+            if has_files && self.keep_pinned(now, id, segment.name()) {
+                continue;
+            }
+            let is_kept = has_files && self.keep_spare(now, id, &segment);
             self.log(id).unlink(&segment, is_kept, out);
         }
         self.checkpoint_progress(id);

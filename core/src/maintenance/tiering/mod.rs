@@ -7,6 +7,7 @@ mod batch;
 mod custody;
 mod cuts;
 mod leader;
+mod pressure;
 mod sweep;
 mod upload;
 mod verdict;
@@ -21,7 +22,7 @@ use crate::metadata::{MetadataRecord, PartitionId};
 use crate::peers::frame::CutMessage;
 use crate::replicas::Replicas;
 use crate::replicas::remote::{CustodyTask, Purpose};
-use crate::seam::store::{StoreCompletion, StoreErrorKind};
+use crate::seam::store::StoreCompletion;
 use crate::seam::{DiskResult, Fact, NodeId};
 use custody::Custody;
 use cuts::Cuts;
@@ -35,10 +36,6 @@ use verdict::{Inherited, Judge};
 const PROPOSE_AGAIN_MS: u64 = 500;
 /// The least time between two warnings of one kind, ms.
 const WARNING_MS: u64 = 60_000;
-
-/// Why a fork misses an object.
-const EXPIRED: &str = ". These records have probably expired in the cluster that owns the store: \
-                       read from a later offset, or start again from a newer recovery point";
 
 /// What the node must do for tiering.
 #[derive(Debug)]
@@ -62,6 +59,7 @@ pub(crate) struct Tiering {
     uploads: Uploads,
     sweeper: Sweeper,
     scan: Periodic<LogId>,
+    pressure: pressure::Pressure,
     /// The logs with a proposal that may be lost, and when they are looked at again.
     unconfirmed: (BTreeSet<LogId>, Option<Mono>),
     read_warning: Warning,
@@ -97,6 +95,7 @@ impl Tiering {
             for log in self.scan.next(&replicas.partitions, count, now, settings.interval_ms) {
                 self.visit(replicas, cx, log, true, &mut out);
             }
+            self.relieve_disks(replicas, cx, &mut out);
         }
         for log in logs {
             self.visit(replicas, cx, log, false, &mut out);
@@ -160,6 +159,7 @@ impl Tiering {
         let all = [
             self.unconfirmed.1,
             Some(self.scan.deadline()),
+            self.pressure.deadline(),
             custody,
             self.uploads.deadline(),
             self.sweeper.deadline(),
@@ -175,7 +175,7 @@ impl Tiering {
         cx: &mut Context<'_, '_>,
         StoreCompletion { id, result }: StoreCompletion,
     ) {
-        match replicas.store_tasks.complete(id, &result) {
+        match replicas.store_tasks.complete(cx.now(), id, &result) {
             None => {}
             Some(Purpose::Owner) => self.custody.on_claim_result(replicas, cx, result),
             Some(Purpose::Sweep) => {
@@ -192,13 +192,8 @@ impl Tiering {
             Some(Purpose::Cut(task)) => self.cuts.on_store(replicas, cx, task, result),
             Some(Purpose::Upload(log)) => self.uploads.on_store(replicas, cx, log, result),
             Some(Purpose::Read(part)) => {
-                let is_missing = result.as_ref().is_err_and(|e| e.kind == StoreErrorKind::NotFound);
-                let hint =
-                    if is_missing && cx.local.config.remote.is_read_only { EXPIRED } else { "" };
-                let (now, Replicas { remote_cache, store_tasks, .. }) = (cx.now(), &mut *replicas);
-                if let Err(what) = remote_cache.on_read(store_tasks, cx.waits, now, part, result) {
-                    self.read_warning.report(cx.turn, &(what + hint));
-                }
+                let now = cx.now();
+                replicas.on_remote_read(cx.waits, now, part, result);
             }
         }
     }

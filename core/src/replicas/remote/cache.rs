@@ -1,43 +1,45 @@
 //! The verified footers and blocks that were read from the object store.
 //!
-//! Memory is reserved before a request is sent, and concurrent readers share that request. What
-//! has arrived is not evicted before its reader had time to take it, so many readers slow each
-//! other down but all make progress.
+//! One request reads a footer, or a *run* of consecutive blocks. Memory is reserved before it is
+//! sent, and concurrent readers share it. A stream holds a run until it has passed it; what nobody
+//! holds stays for other readers while there is room. [`super::loader`] decides what is requested.
 
+use super::streams::{Reader, Stream, StreamId, Streams};
 use super::tasks::{Purpose, StoreTasks};
 use crate::chunk::{Block, Footer};
 use crate::metadata::PartitionId;
 use crate::metadata::remote::{Chunk, ChunkName};
-use crate::seam::store::{StoreOk, StoreRequest, StoreResult};
+use crate::partition::aborted::Aborted;
+use crate::seam::store::{StoreError, StoreErrorKind, StoreOk, StoreRequest, StoreResult};
 use crate::waits::Waits;
-use sordini_btree::{BTreeMap, BTreeSet};
-use sordini_log::{LogId, Mono};
+use bytes::Bytes;
+use sordini_btree::BTreeMap;
+use sordini_log::{LogId, Mono, Offset};
+use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-/// How long a part that a reader waits for is protected from eviction, ms.
+/// The time for a waiting request to take what has arrived, ms.
 const PROTECTED_MS: u64 = 100;
-/// How long a part that was read ahead is protected from further read-ahead, ms.
-const AHEAD_MS: u64 = 2000;
-/// How long an idle part is kept, ms.
+/// How long a part is kept that no stream holds, ms.
 const IDLE_MS: u64 = 10_000;
-/// How long readers get the error of a failed request before it is repeated, and the period of
-/// the expiry, ms.
-const RETRY_MS: u64 = 250;
-/// The most parts of each kind, which bounds the search for one to evict.
-const PARTS_MAX: u64 = 512;
-/// So many footers are kept whatever their size, since a block is useless without its footer.
-const FOOTERS_MIN: usize = 8;
-/// The most requests in flight.
-const LOADING_MAX: usize = 32;
+/// How long readers get the error of a failed request before it is repeated, ms.
+const FAILED_MS: u64 = 250;
+/// How often readers that wait for room are woken, and so show that they are still there, ms.
+const WAKE_MS: u64 = 100;
+/// The period of the expiry, ms.
+const EXPIRY_MS: u64 = 5000;
+/// How long a first failure is remembered, ms. The second attempt may run into its timeout.
+const SUSPECT_MS: u64 = 120_000;
 
-/// A footer or a block.
+/// A footer or a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Part {
-    log: LogId,
-    chunk: ChunkName,
-    /// The position of the block; none for the footer.
-    block: Option<u64>,
+    pub(super) log: LogId,
+    pub(super) chunk: ChunkName,
+    /// The offset after the run; none for the footer.
+    pub(super) next: Option<Offset>,
 }
 
 /// Why remote records cannot be returned now.
@@ -50,197 +52,320 @@ pub(crate) enum Unavailable {
 }
 
 /// A part, with all that reading and verifying it takes.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Wanted {
-    pub log: LogId,
+#[derive(Clone, Debug)]
+pub(super) struct Load {
     pub place: PartitionId,
     pub chunk: Chunk,
-    /// None for the footer.
-    pub block: Option<Block>,
-    /// Whether no reader waits for it yet.
-    pub is_ahead: bool,
+    /// Empty for the footer.
+    pub blocks: Vec<Block>,
+    /// The aborted transactions among them, so that a run is useful without its footer.
+    pub aborted: Vec<Aborted>,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Contents {
+pub(super) struct Run {
+    pub batches: Vec<Batch>,
+    pub aborted: Vec<Aborted>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum State {
+    Loading(Box<Load>),
     Footer(Arc<Footer>),
-    Block(Arc<[Batch]>),
-}
-
-#[derive(Clone, Debug)]
-enum State {
-    Loading(Box<Wanted>),
-    Ready(Contents),
+    Run(Arc<Run>),
     Failed,
 }
 
 #[derive(Clone, Debug)]
-struct Entry {
-    state: State,
-    bytes: u64,
+pub(super) struct Entry {
+    pub state: State,
+    /// A run has no record below this offset.
+    pub base: Offset,
+    /// The memory that it is charged.
+    pub bytes: u64,
     /// When it arrived, or was last used.
-    at: Mono,
-    is_used: bool,
-    /// Whether no reader has asked for it yet.
-    is_ahead: bool,
+    pub at: Mono,
+    pub is_used: bool,
+    pub holder: Option<Reader>,
+}
+
+/// The parts of one kind.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Pool {
+    entries: BTreeMap<Part, Entry>,
+    bytes: u64,
+}
+
+/// A read that has failed for its readers.
+#[derive(Clone, Debug)]
+pub(super) struct Failure {
+    pub place: PartitionId,
+    pub chunk: ChunkName,
+    pub error: StoreError,
 }
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RemoteCache {
-    entries: BTreeMap<Part, Entry>,
-    loading: usize,
-    /// The logs with a reader that has found no room.
-    starved: BTreeSet<LogId>,
-    /// Whether a part has left its protection in this turn, so that those may find room.
-    has_room: bool,
+    pub(super) footers: Pool,
+    pub(super) runs: Pool,
+    pub(super) streams: Streams,
+    /// The number and the size of the requests in flight.
+    pub(super) loading: (usize, u64),
+    /// The size of all requests so far.
+    pub requested_bytes: u64,
+    /// Whether the loader may have work.
+    pub(super) is_dirty: bool,
+    /// The positions in chunks at which one read has failed, and when.
+    suspects: BTreeMap<(LogId, ChunkName, u64), Mono>,
     /// Whether a pending read may go on.
     has_progress: bool,
+    wakes_at: Option<Mono>,
     expires_at: Option<Mono>,
 }
 
 impl Entry {
-    fn is_protected(&self, now: Mono, from: &Wanted) -> bool {
-        let ms = match (self.is_ahead, from.is_ahead) {
-            (_, true) => AHEAD_MS,
-            (true, false) => 0,
-            (false, false) => PROTECTED_MS,
-        };
-        matches!(self.state, State::Loading(_)) || !self.is_used && now < self.at.after_ms(ms)
+    /// Whether the request that has waited for it may not have had it yet.
+    pub fn is_protected(&self, now: Mono) -> bool {
+        !self.is_used && now < self.at.after_ms(PROTECTED_MS)
+    }
+}
+
+impl Load {
+    /// Its position in the object, and its size.
+    pub fn range(&self) -> (u64, u64) {
+        match self.blocks.first() {
+            Some(first) => (first.at, self.blocks.iter().map(|block| u64::from(block.len)).sum()),
+            None => (self.chunk.bytes, self.chunk.footer_bytes.into()),
+        }
+    }
+
+    /// The footer, or the blocks before the first corrupt one and the offset after them.
+    fn verify(&mut self, mut bytes: Bytes) -> Option<(State, Option<Offset>)> {
+        if self.blocks.is_empty() {
+            return Some((State::Footer(Footer::verify(&self.chunk, &bytes)?.into()), None));
+        }
+        let (mut batches, mut next) = (Vec::new(), None);
+        for block in &self.blocks {
+            let Some(more) = block.verify(bytes.split_to(bytes.len().min(block.len as usize)))
+            else {
+                break;
+            };
+            batches.extend(more);
+            next = Some(block.next);
+        }
+        next?;
+        Some((State::Run(Run { batches, aborted: std::mem::take(&mut self.aborted) }.into()), next))
+    }
+}
+
+impl Pool {
+    pub fn entries(&self) -> &BTreeMap<Part, Entry> {
+        &self.entries
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// The first run of a chunk that ends after `from`.
+    pub fn after(&self, log: LogId, chunk: ChunkName, from: Offset) -> Option<(Part, &Entry)> {
+        let range = Part { log, chunk, next: Some(Offset(from.0 + 1)) }..;
+        let first = self.entries.range(range).next().map(|(part, entry)| (*part, entry));
+        first.filter(|(part, _)| (part.log, part.chunk) == (log, chunk))
+    }
+
+    /// The state of a part. An old failure is forgotten.
+    pub fn state(&mut self, part: Part, now: Mono) -> Option<&State> {
+        self.forget_failure(part, now);
+        self.entries.get(&part).map(|entry| &entry.state)
+    }
+
+    pub fn note_use(&mut self, part: Part, now: Mono) {
+        if let Some(entry) = self.entries.get_mut(&part) {
+            (entry.at, entry.is_used) = (now, true);
+        }
+    }
+
+    pub fn remove(&mut self, part: Part) -> Option<Entry> {
+        self.entries.remove(&part).inspect(|entry| self.bytes -= entry.bytes)
+    }
+
+    fn insert(&mut self, part: Part, entry: Entry) {
+        self.bytes += entry.bytes;
+        let before = self.entries.insert(part, entry);
+        assert!(before.is_none(), "runs do not overlap");
+    }
+
+    fn forget_failure(&mut self, part: Part, now: Mono) {
+        let is_old =
+            |e: &Entry| matches!(e.state, State::Failed) && now >= e.at.after_ms(FAILED_MS);
+        if self.entries.get(&part).is_some_and(is_old) {
+            self.remove(part);
+        }
+    }
+
+    fn expire(&mut self, now: Mono) {
+        self.entries.retain(|_, entry| match entry.state {
+            State::Loading(_) => true,
+            State::Failed => now < entry.at.after_ms(FAILED_MS),
+            _ => entry.holder.is_some() || now < entry.at.after_ms(mutant!(O31, IDLE_MS, 5000)),
+        });
+        self.bytes = self.entries.values().map(|entry| entry.bytes).sum();
     }
 }
 
 impl RemoteCache {
-    /// Returns a part, or requests it if there is room within `capacity` bytes.
-    pub(super) fn get(
+    /// A reader asks for a log at `from`. Also returns whether it was away for long.
+    pub(super) fn visit(&mut self, id: StreamId, from: Offset, now: Mono) -> (&mut Stream, bool) {
+        self.expires_at.get_or_insert(now.after_ms(EXPIRY_MS));
+        self.is_dirty = true;
+        match self.streams.get(id).map(|stream| stream.position) {
+            None => self.streams.open(id, from, now).into_iter().for_each(|id| self.release(id)),
+            Some(position) if position > from => {
+                self.release(id);
+                self.streams.set_position(id, from, None, now);
+            }
+            Some(_) => self.advance(id.0, id.1, from, now),
+        }
+        let stream = self.streams.get_mut(id).expect("it was opened");
+        let has_paused = stream.visit(now);
+        (stream, has_paused)
+    }
+
+    /// A reader has received the records below `to`.
+    pub fn advance(&mut self, log: LogId, reader: Reader, to: Offset, now: Mono) {
+        let position = self.streams.get((log, reader)).map(|stream| stream.position);
+        let Some(from) = position.filter(|from| *from < to) else { return };
+        let mut consumed = 0;
+        for (part, entry) in self.runs.entries.range_mut(parts_of(log)) {
+            let Some(next) = part.next.filter(|next| *next <= to) else { continue };
+            consumed += if next > from { entry.bytes } else { 0 };
+            if entry.holder == Some(reader) {
+                let needs = |(other, stream): &(Reader, &Stream)| {
+                    *other != reader
+                        && (entry.base.max(part.chunk.base)..next).contains(&stream.position)
+                };
+                let heir = self.streams.of_log(log).find(needs).map(|(other, _)| other);
+                entry.holder = heir;
+            }
+        }
+        self.streams.set_position((log, reader), to, Some(consumed), now);
+        self.is_dirty = true;
+    }
+
+    /// Ends a stream.
+    pub(super) fn close(&mut self, id: StreamId) {
+        if self.streams.remove(id).is_some() {
+            self.release(id);
+        }
+    }
+
+    /// The run with the record at `from`, which the stream then holds unless another one does.
+    pub(super) fn find(
+        &mut self,
+        (log, reader): StreamId,
+        chunk: ChunkName,
+        from: Offset,
+        now: Mono,
+    ) -> Option<(Part, &Entry)> {
+        let (part, _) = self.runs.after(log, chunk, from).filter(|(_, run)| run.base <= from)?;
+        self.runs.forget_failure(part, now);
+        let entry = self.runs.entries.get_mut(&part)?;
+        let holder = entry.holder.and_then(|holder| self.streams.get((log, holder)));
+        if holder.is_none_or(|stream| stream.is_abandoned(now)) {
+            entry.holder = Some(reader);
+        }
+        Some((part, &*entry))
+    }
+
+    /// Reserves `bytes` for a part, and requests it.
+    pub(super) fn request(
         &mut self,
         tasks: &mut StoreTasks,
-        (now, capacity): (Mono, u64),
-        wanted: Wanted,
-    ) -> Result<Contents, Unavailable> {
-        let Wanted { log, place, chunk, block, is_ahead } = wanted;
-        let part = Part { log, chunk: chunk.name, block: block.map(|block| block.at) };
-        if let Some(entry) = self.entries.get_mut(&part) {
-            entry.is_ahead &= is_ahead;
-            let contents = match &entry.state {
-                State::Loading(_) => return Err(Unavailable::Pending),
-                State::Failed => return Err(Unavailable::Failed),
-                State::Ready(contents) => contents.clone(),
-            };
-            if !is_ahead {
-                self.has_room |= !entry.is_used;
-                (entry.at, entry.is_used) = (now, true);
-            }
-            return Ok(contents);
-        }
-        let (at, len, capacity) = match block {
-            Some(block) => (block.at, block.len.into(), capacity - capacity / 8),
-            None => (chunk.bytes, chunk.footer_bytes.into(), capacity / 8),
-        };
-        let bytes = u64::max(len, capacity / PARTS_MAX);
-        self.expires_at.get_or_insert(now.after_ms(RETRY_MS));
-        if self.make_room(now, &wanted, bytes, capacity) {
-            let state = State::Loading(Box::new(wanted));
-            self.entries.insert(part, Entry { state, bytes, at: now, is_used: false, is_ahead });
-            self.loading += 1;
-            let request = StoreRequest::Get { key: chunk.name.key(place), at, len };
-            tasks.submit(request, Purpose::Read(part));
-        } else if !is_ahead {
-            self.starved.insert(log);
-        }
-        Err(Unavailable::Pending)
+        (log, reader): StreamId,
+        (base, bytes): (Offset, u64),
+        load: Load,
+        now: Mono,
+    ) {
+        let (at, len) = load.range();
+        let part = Part { log, chunk: load.chunk.name, next: load.blocks.last().map(|b| b.next) };
+        let key = part.chunk.key(load.place);
+        tasks.submit(StoreRequest::Get { key, at, len }, Purpose::Read(part));
+        self.loading = (self.loading.0 + 1, self.loading.1 + len);
+        self.requested_bytes += len;
+        let (state, holder) = (State::Loading(Box::new(load)), part.next.map(|_| reader));
+        self.pool(part).insert(part, Entry { state, base, bytes, at: now, is_used: false, holder });
     }
 
-    /// Evicts the least recently used parts of the same kind. Read-ahead may tie up only half of
-    /// the memory and of the requests.
-    fn make_room(&mut self, now: Mono, wanted: &Wanted, bytes: u64, capacity: u64) -> bool {
-        let share = u32::from(wanted.is_ahead);
-        if self.loading >= LOADING_MAX >> share {
-            return false;
-        }
-        let (mut total, mut protected, mut count, mut idle) = (bytes, bytes, 0, Vec::new());
-        for (part, entry) in &self.entries {
-            if part.block.is_some() == wanted.block.is_some() && entry.bytes > 0 {
-                (total, count) = (total + entry.bytes, count + 1);
-                // The reader that asks for read-ahead is not done with its own block.
-                match entry.is_protected(now, wanted) || wanted.is_ahead && entry.at == now {
-                    true => protected += entry.bytes,
-                    false => idle.push((
-                        !entry.is_used && entry.at.after_ms(AHEAD_MS) > now,
-                        entry.at,
-                        *part,
-                    )),
-                }
-            }
-        }
-        let count_min = if wanted.block.is_some() { 1 } else { FOOTERS_MIN };
-        let is_entitled = !wanted.is_ahead && count - idle.len() < count_min;
-        if protected > capacity >> share && !is_entitled {
-            return false;
-        }
-        idle.sort_unstable();
-        for (.., part) in idle.into_iter().take((count + 1).saturating_sub(count_min)) {
-            if total > capacity {
-                total -= self.entries.remove(&part).expect("just listed").bytes;
-            }
-        }
-        true
-    }
-
-    /// A request has completed.
-    ///
-    /// # Errors
-    /// A warning, if the request failed or its bytes are wrong.
-    pub fn on_read(
+    /// A request has completed. Readers see only its second failure in a row, unless the object is
+    /// missing: wrong bytes and timeouts are often transient too.
+    pub(super) fn on_read(
         &mut self,
         tasks: &mut StoreTasks,
         waits: &mut Waits,
         now: Mono,
         part: Part,
         result: StoreResult,
-    ) -> Result<(), String> {
-        self.loading -= 1;
-        self.wake(waits);
-        waits.look_again(part.log);
-        let entry = self.entries.get_mut(&part).expect("a part is not evicted while it loads");
-        let State::Loading(wanted) = std::mem::replace(&mut entry.state, State::Failed) else {
+    ) -> Option<Failure> {
+        let entry = self.pool(part).remove(part).expect("a part is not evicted while it loads");
+        let Entry { state: State::Loading(mut load), base, bytes, holder, .. } = entry else {
             unreachable!("a request completes once")
         };
-        entry.at = now;
-        let verified = result.map_err(|error| error.detail).and_then(|read| {
-            let StoreOk::Bytes(bytes) = read else { panic!("a read returned {read:?}") };
-            let contents = match wanted.block {
-                Some(block) => block.verify(bytes).map(|batches| Contents::Block(batches.into())),
-                None => Footer::verify(&wanted.chunk, &bytes).map(|f| Contents::Footer(f.into())),
-            };
-            tasks.counts.corrupt_reads += u64::from(contents.is_none());
-            contents.ok_or_else(|| "its checksum is wrong".into())
+        let entry = |state, bytes| Entry { state, base, bytes, at: now, is_used: false, holder };
+        let (at, len) = load.range();
+        self.loading = (self.loading.0 - 1, self.loading.1 - len);
+        (self.is_dirty, self.has_progress) = (true, true);
+        self.streams.wake(part.log);
+        waits.look_again(part.log);
+        let verified = result.and_then(|read| {
+            let StoreOk::Bytes(read) = read else { panic!("a read returned {read:?}") };
+            let verified = load.verify(read);
+            let is_whole = verified.as_ref().is_some_and(|(_, next)| *next == part.next);
+            tasks.counts.corrupt_reads += u64::from(!is_whole);
+            let detail = "its checksum is wrong".into();
+            verified.ok_or(StoreError { kind: StoreErrorKind::Unknown, detail })
         });
-        verified.map(|contents| entry.state = State::Ready(contents)).map_err(|why| {
-            entry.bytes = 0;
-            format!("cannot read {}: {why}", part.chunk.key(wanted.place))
-        })
+        let suspect = (part.log, part.chunk, at);
+        let error = match verified {
+            Ok((state, next)) => {
+                self.suspects.remove(&suspect);
+                self.pool(part).insert(Part { next, ..part }, entry(state, bytes));
+                return None;
+            }
+            Err(error) => error,
+        };
+        if self.suspects.insert(suspect, now).is_none() && error.kind != StoreErrorKind::NotFound {
+            return None;
+        }
+        // The later blocks may be intact.
+        let next = load.blocks.first().map(|block| block.next);
+        self.pool(part).insert(Part { next, ..part }, entry(State::Failed, 0));
+        Some(Failure { place: load.place, chunk: part.chunk, error })
     }
 
-    /// Drops idle parts and old failures, and wakes the readers that may find room now.
+    /// Drops what is idle, and wakes the readers that wait for room.
     pub fn tick(&mut self, waits: &mut Waits, now: Mono) {
-        if self.expires_at.is_some_and(|at| at <= now) {
-            self.entries.retain(|_, entry| match entry.state {
-                State::Loading(_) => true,
-                State::Ready(_) => now < entry.at.after_ms(IDLE_MS),
-                State::Failed => now < entry.at.after_ms(RETRY_MS),
-            });
-            self.expires_at = (!self.entries.is_empty()).then(|| now.after_ms(RETRY_MS));
-            self.has_room = true;
+        if self.wakes_at.take_if(|at| *at <= now).is_some() {
+            self.streams.queues().values().for_each(|queue| waits.look_again(queue.last_log));
+            (self.is_dirty, self.has_progress) = (true, true);
         }
-        if self.has_room {
-            self.wake(waits);
+        if self.expires_at.take_if(|at| *at <= now).is_some() {
+            self.streams.expire(now).into_iter().for_each(|id| self.release(id));
+            self.runs.expire(now);
+            self.footers.expire(now);
+            self.suspects.retain(|_, at| now < at.after_ms(SUSPECT_MS));
+            let is_empty = self.streams.is_empty() && self.bytes() == 0;
+            self.expires_at = (!is_empty).then(|| now.after_ms(EXPIRY_MS));
         }
     }
 
-    fn wake(&mut self, waits: &mut Waits) {
-        (self.has_room, self.has_progress) = (false, true);
-        std::mem::take(&mut self.starved).into_iter().for_each(|log| waits.look_again(log));
+    /// The loader has done what it could.
+    pub(super) fn rest(&mut self, now: Mono) {
+        self.is_dirty = false;
+        if !self.streams.queues().is_empty() {
+            self.wakes_at.get_or_insert(now.after_ms(WAKE_MS));
+        }
     }
 
     /// Whether a pending read may go on since the last call.
@@ -249,11 +374,28 @@ impl RemoteCache {
     }
 
     pub fn deadline(&self) -> Option<Mono> {
-        if self.has_room && !self.starved.is_empty() { Some(Mono(0)) } else { self.expires_at }
+        self.wakes_at.into_iter().chain(self.expires_at).min()
     }
 
     /// The memory that is used or reserved.
     pub fn bytes(&self) -> u64 {
-        self.entries.values().map(|entry| entry.bytes).sum()
+        self.footers.bytes + self.runs.bytes
     }
+
+    fn release(&mut self, (log, reader): StreamId) {
+        for (_, entry) in self.runs.entries.range_mut(parts_of(log)) {
+            entry.holder.take_if(|holder| *holder == reader);
+        }
+        self.is_dirty = true;
+    }
+
+    fn pool(&mut self, part: Part) -> &mut Pool {
+        if part.next.is_some() { &mut self.runs } else { &mut self.footers }
+    }
+}
+
+fn parts_of(log: LogId) -> RangeInclusive<Part> {
+    let first = Part { log, chunk: ChunkName::default(), next: None };
+    let chunk = ChunkName { base: Offset(u64::MAX), ..first.chunk };
+    first..=Part { chunk, ..first }
 }

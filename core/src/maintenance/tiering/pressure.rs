@@ -1,0 +1,112 @@
+//! Offloads segments before their local retention is over, while a replica's disk is nearly full.
+//!
+//! Each pass takes only the oldest segment of every tiered partition, so that a short shortage does
+//! not empty the disks. Replicas share their local start, so a leader also acts for its followers.
+
+use super::{Output, Tiering, Warning};
+use crate::base::Condition;
+use crate::base::scan::Periodic;
+use crate::context::Context;
+use crate::replicas::Replicas;
+use sordini_log::{LogId, Mono};
+use sordini_marks::Mark;
+use sordini_mutant::mutant;
+
+/// The longest period of the passes, ms.
+const PASS_MS: u64 = 500;
+/// Pressure begins a tenth of the disk before writes could stop, but at most so many bytes.
+const HEADROOM_BYTES_MAX: u64 = 1 << 30;
+/// A smaller active segment goes only once in a task interval. A disk may be full of other data,
+/// and each pass would then make a chunk of every partition.
+const ROLL_BYTES_MIN: u64 = 1 << 20;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Pressure {
+    /// Whether this node or a peer is short of space.
+    is_active: bool,
+    passes: Periodic<LogId>,
+    /// When the next pass may take small active segments, and whether this one does.
+    small_at: Mono,
+    takes_small: bool,
+    warning: Warning,
+}
+
+impl Pressure {
+    pub fn deadline(&self) -> Option<Mono> {
+        self.is_active.then(|| self.passes.deadline())
+    }
+}
+
+impl Tiering {
+    /// Continues the passes while any disk is short of space.
+    pub(super) fn relieve_disks(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        out: &mut Vec<Output>,
+    ) {
+        let (config, now, pressure) = (&cx.local.config, cx.now(), &mut self.pressure);
+        let headroom = config.disk_bytes.map_or(0, |bytes| (bytes / 10).min(HEADROOM_BYTES_MAX));
+        let is_short = !replicas.storage().has_room_for(cx.turn.now, headroom);
+        let is_full = |node| cx.peers.condition(node) == Some(Condition::DiskFull);
+        pressure.is_active = mutant!(O33, is_short || cx.peers.nodes().any(is_full), false);
+        if !pressure.is_active {
+            return;
+        }
+        let (due, interval_ms) = (pressure.passes.due, config.remote.interval_ms);
+        let (count, pass_ms) = (cx.local.limits.scan_items_max, interval_ms.min(PASS_MS));
+        let logs = pressure.passes.next(&replicas.partitions, count, now, pass_ms);
+        if pressure.passes.due != due {
+            pressure.takes_small = pressure.small_at <= now;
+            if pressure.takes_small {
+                pressure.small_at = now.after_ms(interval_ms);
+            }
+        }
+        for log in logs {
+            let is_full = |node| cx.peers.condition(node) == Some(Condition::DiskFull);
+            let has_full_follower = || {
+                replicas.partitions.leads(log)
+                    && replicas.partitions.other_replicas(log).iter().any(|id| is_full(id.node))
+            };
+            if replicas.partition(log).config.uploads() && (is_short || has_full_follower()) {
+                self.relieve(replicas, cx, log, out);
+            }
+        }
+    }
+
+    /// Takes the next step for a log's oldest segment: rolls, uploads or deletes it.
+    fn relieve(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        log: LogId,
+        out: &mut Vec<Output>,
+    ) {
+        let (partition, segments) = (replicas.partition(log), replicas.storage().segments(log));
+        let Some(&oldest) = segments.iter().find(|s| s.next > partition.start()) else { return };
+        let is_active = oldest.next == partition.end();
+        if is_active && oldest.bytes < ROLL_BYTES_MIN && !self.pressure.takes_small {
+            return;
+        }
+        let manifest = replicas.metadata.manifest(partition.place());
+        let may_offload = partition.has_claimed() && self.owns_store(replicas, cx.now());
+        let uploaded = manifest.filter(|_| may_offload).map(|manifest| manifest.end);
+        let stable = partition.last_stable_offset();
+        // Followers too: each replica has its own segments, and deletes only whole ones.
+        if is_active {
+            replicas.store.end_segment(log);
+        }
+        let Some(uploaded) = uploaded else { return };
+        if oldest.next <= uploaded.min(stable) {
+            let what = "a replica's disk is nearly full, so uploaded segments are deleted before \
+                        their local retention is over. Their records stay readable. Enlarge the \
+                        disk, or lower local.retention.bytes";
+            self.pressure.warning.report(cx.turn, what);
+            replicas.store.marks().mark(Mark::SegmentsOffloaded);
+            replicas.trim(log, oldest.next);
+            out.push(Output::Drive(log));
+        } else if uploaded < stable {
+            self.uploads.enqueue(log);
+        }
+    }
+}
