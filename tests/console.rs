@@ -77,8 +77,10 @@ fn every_node_shows_the_whole_cluster_and_says_what_is_missing() {
     }
     for (factor, is_warned) in [(1, true), (2, false)] {
         let topic = json!({ "name": "new", "replication_factor": factor, "validate_only": true });
-        let (status, checked) = visitors[0].post("topics", &topic);
-        assert!(status == 200 && checked["warning"].is_string() == is_warned, "{checked}");
+        until("the review of a new topic", || {
+            let (status, checked) = visitors[0].post("topics", &topic);
+            status == 200 && checked["warning"].is_string() == is_warned
+        });
     }
     assert_eq!(visitors[1].post("records", &record("single")).0, 200, "two partitions are online");
 

@@ -1,26 +1,36 @@
 //! Rates, sizes and lag in the console, and lists that are sorted by them.
 
 use super::column;
-use super::nodes::{EVERYTHING, Nodes};
+use super::nodes::{EVERYTHING, Nodes, connect};
 use super::records::start;
 use crate::process::DEADLINE;
 use crate::shell::scratch;
 use serde_json::{Value, json};
 use sordini_client::admin::{NewTopic, create_topics};
 use sordini_client::{Str, group_offsets};
+use sordini_wire::message::alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
+};
 
 fn last(rates: &Value) -> &Value {
     rates["points"].as_array().and_then(|points| points.last()).unwrap_or(&Value::Null)
 }
 
 #[test]
-fn rates_and_disks_cover_other_nodes_and_say_when_one_is_down() {
+fn rates_disks_and_moves_cover_other_nodes_and_say_when_one_is_down() {
     let mut nodes = Nodes::start([&EVERYTHING; 3]);
-    ["orders", "salaries"].into_iter().for_each(|topic| nodes.fill(topic, "--replicas 1"));
+    for topic in ["orders", "salaries", "_schemas --config cleanup.policy=compact"] {
+        nodes.ok(&format!("topic create {topic} --partitions 3 --replicas 1"), "");
+    }
     nodes.ok("acl add bob describe --topic orders --cluster", "");
     let [admin, bob] = ["admin", "bob"].map(|name| nodes.user(1, name));
-    let leaders = column(&admin.get("topic?name=salaries")["partitions"], "leader");
-    let partition = leaders.as_array().expect("leaders").iter().position(|leader| leader == 2);
+    let on_node_2 = |topic: &str| {
+        let leaders = column(&admin.get(&format!("topic?name={topic}"))["partitions"], "leader");
+        let mut leaders = leaders.as_array().expect("leaders").iter();
+        leaders.position(|leader| leader == 2).expect("one on each node") as i32
+    };
+    let places = ["orders", "salaries", "_schemas"].map(|topic| (topic, on_node_2(topic)));
+    let partition = places[1].1;
     let value = json!({ "format": "text", "text": "x".repeat(1000) });
     let record = json!({ "topic": "salaries", "partition": partition, "value": value });
     let busy = admin.when("rates", |rates| {
@@ -44,7 +54,7 @@ fn rates_and_disks_cover_other_nodes_and_say_when_one_is_down() {
         assert_eq!(same(&format!("rates?{route}"), "bytes_in"), rate, "{route}");
     }
     let disk = admin.get("broker?node=2");
-    assert_eq!(column(&disk["rows"], "topic"), json!(["salaries", "orders"]), "the largest first");
+    assert_eq!(column(&disk["rows"], "topic"), json!(["salaries", "orders", "_schemas"]));
     for route in ["rates", "broker?node=2"] {
         assert!(!bob.when(route, |_| true).to_string().contains("salaries"), "{route}");
     }
@@ -59,8 +69,29 @@ fn rates_and_disks_cover_other_nodes_and_say_when_one_is_down() {
     let partial = admin.when("rates", |rates| last(rates)["unknown"] == 1);
     assert!(last(&partial)["bytes_in"].is_number(), "{partial}");
     let disk = admin.when("broker?node=3", |_| true);
-    assert_eq!(disk["bytes"], json!({ "value": null, "unknown": 2 }));
+    assert_eq!(disk["bytes"], json!({ "value": null, "unknown": 3 }));
     assert!(disk["missing"].to_string().contains("from node 3"), "{disk}");
+
+    let topics = places.map(|(name, partition_index)| {
+        let replicas = Some(vec![2, 3]);
+        let partitions =
+            vec![ReassignablePartition { partition_index, replicas, ..Default::default() }];
+        ReassignableTopic { name: name.into(), partitions, ..Default::default() }
+    });
+    let request =
+        AlterPartitionReassignmentsRequest { topics: topics.into(), ..Default::default() };
+    let moves = admin.when("reassignments", |moves| {
+        let is_whole = moves["total"]["partitions"] == 3 && moves["missing"] == json!([]);
+        if !is_whole {
+            // It fails while the controller changes.
+            let _ = connect(&nodes).call_controller(&request);
+        }
+        is_whole
+    });
+    assert_eq!(column(&moves["reassignments"], "topic"), json!(["salaries", "orders"]));
+    assert_eq!(column(&moves["internal"], "topic"), json!(["_schemas"]));
+    assert_eq!(moves["total"]["bytes"]["value"], moves["reassignments"][0]["bytes"]);
+    assert_eq!(moves["total"]["down"], json!([3]));
 }
 
 #[test]
@@ -89,7 +120,7 @@ fn a_list_is_sorted_before_it_is_paged() {
     let (shell, visitor, mut cluster) = start(dir.path(), 60);
     let topics = Vec::from_iter((10..70).map(|n| NewTopic::new(format!("a{n}"))));
     create_topics(&mut cluster, &topics, false).expect("created");
-    shell.fed("produce t --partition 55", &"a\n".repeat(10));
+    shell.fed("produce t --partition 55", &"a\n".repeat(100));
     shell.fed("produce a69", &"a\n".repeat(9));
     for sort in ["-records", "-bytes"] {
         let first = visitor.get(&format!("topics?sort={sort}"))["topics"].take();

@@ -99,9 +99,9 @@ fn records_of_aborted_and_open_transactions_are_not_shown() {
     assert_eq!([column(open, "id"), column(open, "topics")], [json!(["x"]), json!([["t"]])]);
     let open = &visitor.get("topic-transactions?name=t")["transactions"];
     assert_eq!([column(open, "id"), column(open, "held_back")], [json!(["x"]), json!(["2"])]);
-    let lines = &visitor.get("download?topic=t&records=0:0,0:7,0:304,0:999")["lines"];
-    let exist = lines.as_object().expect("lines").values().map(Value::is_string);
-    assert_eq!(Vec::from_iter(exist), [true, false, false, false], "{lines}");
+    let download = |offset| visitor.get(&format!("download?topic=t&records=0:{offset}"));
+    let exists = |offset| download(offset)["lines"][format!("0:{offset}")].is_string();
+    assert_eq!([0, 7, 304, 999].map(exists), [true, false, false, false]);
     assert_eq!(texts(&all(&visitor, "order=oldest&limit=1")), json!(["plain", "committed"]));
     assert_eq!(texts(&all(&visitor, "order=newest")), json!(["committed", "plain"]));
     assert_eq!(texts(&all(&visitor, "order=oldest&from=100")), json!(["committed"]));

@@ -54,19 +54,22 @@ pub struct Rates {
 
 /// The last sample, for a list.
 #[derive(Default)]
-pub struct Latest(Option<(Arc<Sample>, Arc<BTreeMap<Str, Rate>>)>);
+pub struct Latest {
+    sample: Option<Arc<Sample>>,
+    topics: Arc<BTreeMap<Str, Rate>>,
+}
 
 impl Latest {
     /// The rates of a topic.
     pub fn of_topic(&self, topic: &Topic) -> Value {
-        let Some((sample, topics)) = &self.0 else { return Value::Null };
-        let rate = topics.get(&topic.name).copied().unwrap_or_default();
+        let Some(sample) = &self.sample else { return Value::Null };
+        let rate = self.topics.get(&topic.name).copied().unwrap_or_default();
         sample.point(Some(rate), Some(&holders(topic)))
     }
 
     /// The rates of a node.
     pub fn of_node(&self, node: i32) -> Value {
-        self.0.as_ref().map_or(Value::Null, |(sample, _)| sample.of_node(node))
+        self.sample.as_ref().map_or(Value::Null, |sample| sample.of_node(node))
     }
 }
 
@@ -160,7 +163,7 @@ impl Rates {
         self.watch();
         let samples = lock(&self.samples);
         let last = samples.all().back().filter(|sample| sample.time >= oldest);
-        Ok(Latest(last.map(|sample| (sample.clone(), samples.topics()))))
+        Ok(Latest { sample: last.cloned(), topics: samples.topics() })
     }
 
     /// The history of the cluster, a node or a topic.

@@ -118,8 +118,9 @@ impl Survey {
             );
             cluster.set_response_timeout(TIMEOUT)?;
             // A pooled client may not know that the node is back.
-            cluster.nodes()?;
-            ask(cluster.broker(node)?)
+            let is_up = cluster.nodes()?.contains_key(&node);
+            let down = || Error::new(Disconnected).context("it is down");
+            ask(cluster.broker(node).map_err(|error| if is_up { error } else { down() })?)
         });
         result.map_err(|error| {
             let why = reason(&error);

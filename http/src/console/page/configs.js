@@ -52,7 +52,8 @@ export function configList(route, path, query, edit = undefined) {
     return words.every((word) => text.includes(word));
   };
   /** @param {Config} one */
-  const value = (one) => (one.sensitive ? quiet("hidden") : configValue(one.name, one.value));
+  const value = (one) =>
+    one.sensitive && one.source !== "default" ? quiet("hidden") : configValue(one.name, one.value);
   /** @type {import("./widgets.js").Column<Config>[]} */
   const columns = [
     ["Config", (one) => [el("span", { class: "name" }, one.name), description(one)]],

@@ -102,7 +102,7 @@ export function ratesSection(history) {
     el("div", { class: "charts" }, charts),
     note(
       `Traffic with clients, sampled by node ${node} every ${interval_s} s for up to an hour. `,
-      points.some((point) => point.unknown > 0) && "A dashed line lacks a node. ",
+      points.some((point) => point.unknown > 0) && "Dashed lines and ≥ mark lower bounds. ",
       missing.join(" "),
     ),
   ];

@@ -3,10 +3,10 @@
 import { get, post } from "./api.js";
 import { configValue, description } from "./configs.js";
 import { changeDialog, preview, summary, warning } from "./dialog.js";
-import { fill } from "./dom.js";
+import { el, fill } from "./dom.js";
 import { bytes, count, plural, total } from "./format.js";
 import { href } from "./route.js";
-import { meaning, toNumber } from "./units.js";
+import { examples, meaning, toNumber } from "./units.js";
 import { field, input, note, select } from "./widgets.js";
 
 /** @import { Long, Paging } from "./api.js" */
@@ -25,13 +25,14 @@ export function editConfig(name, config) {
   const text = input("value", config.value ?? "");
   const source = select("source", [["topic", "This topic"], ["default", "The default"]]);
   source.addEventListener("change", () => (text.disabled = source.value === "default"));
-  const hint = note();
+  const [hint, units] = [el("p"), examples(config.name)];
   const explain = () => fill(hint, meaning(config.name, toNumber(config.name, text.value)));
   text.addEventListener("input", explain);
   const fields = [
     description(config),
     field(config.name, text),
     explain(),
+    units && note(`You may also type a unit, as in ${units}.`),
     config.source === "topic" && field("Source", source),
   ];
   changeDialog("Change config", fields, async (value) => {

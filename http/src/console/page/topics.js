@@ -116,6 +116,7 @@ function list(route) {
     live(route, load, ({ topics, paging, hidden }) => [
       table("Topics", topics, listColumns(topics), empty, route),
       pager(route, paging),
+      topics.some((one) => one.rates?.unknown) && note("Rates with ≥ lack a node's figures."),
       hidden > 0 && note(`Not shown: ${plural(hidden, "internal topic")}.`),
     ]),
   ];

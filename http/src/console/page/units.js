@@ -66,6 +66,14 @@ export function meaning(name, value) {
 }
 
 /**
+ * The amounts that `toNumber` reads for a config, if any.
+ * @param {string} name
+ */
+export function examples(name) {
+  return name.endsWith(".ms") ? "90s, 1.5h or 7d" : SIZE.test(name) && "512MiB or 2GiB";
+}
+
+/**
  * The broker's number for an amount such as "7d", "1h 30m" or "2GiB". Other text stays as it is.
  * @param {string} name
  * @param {string} text

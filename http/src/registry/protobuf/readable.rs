@@ -136,7 +136,8 @@ fn to_value(name: &str, json: &RawValue) -> Option<String> {
 }
 
 fn to_message(name: &str, json: &RawValue) -> Result<Option<String>, String> {
-    let (expected, parse): (&str, fn(&str) -> Option<Value>) = match name {
+    type Parse = fn(&str) -> Option<Value>;
+    let (expected, parse): (&str, Parse) = match name {
         "confluent.type.Decimal" => ("a number", |text| {
             let number = Decimal::parse(text)?;
             let (value, scale) = (STANDARD.encode(number.to_bytes()?), number.scale()?);
