@@ -5,11 +5,12 @@ pub mod groups;
 mod topics;
 
 pub use configs::{
-    ConfigResource, alter_configs, alter_group_configs, describe_configs, describe_group_configs,
+    ConfigResource, alter_configs, alter_group_configs, alter_subscription, describe_configs,
+    describe_group_configs, describe_subscription,
 };
 pub use topics::{describe_topic, describe_topics};
 
-use crate::{Cluster, Connection, Topic, check_code};
+use crate::{BrokerError, Cluster, Connection, ErrorCode, Topic, check_code};
 use anyhow::{Context, Result, bail};
 use sordini_wire::message::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use sordini_wire::message::create_topics::{
@@ -213,18 +214,24 @@ pub fn delete_records(
         timeout_ms: CHANGE_MS_MAX,
         ..Default::default()
     };
+    // The inner error is not retried.
     cluster.with_retries(timeout, |cluster| {
-        let current = cluster.topic(name, false, timeout)?;
+        let current = cluster.available_topic(name, &[partition], timeout)?;
         // The request names the topic, and its offset means nothing in a successor.
         if current.id != topic.id {
             bail!("the topic {name} was deleted and recreated");
         }
         let found = current.partitions.iter().find(|p| p.index == partition);
         let leader = found.with_context(|| format!("{name} has no partition {partition}"))?.leader;
+        let operation = format!("delete records of {name}-{partition}");
+        if leader < 0 {
+            let code = ErrorCode::LEADER_NOT_AVAILABLE;
+            return Ok(Err(BrokerError { code, operation, message: None }.into()));
+        }
         let response = cluster.broker(leader)?.call(&request)?;
         let result = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
         let result = result.context("the DeleteRecords response is empty")?;
-        check_code(result.error_code, None, || format!("delete records of {name}-{partition}"))?;
-        Ok(result.low_watermark)
-    })
+        check_code(result.error_code, None, || operation)?;
+        Ok(Ok(result.low_watermark))
+    })?
 }

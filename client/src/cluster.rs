@@ -172,7 +172,7 @@ impl Topic {
 pub struct Partition {
     /// Partition index.
     pub index: i32,
-    /// Node ID of the leader.
+    /// Node ID of the leader, or -1 where offline partitions are included.
     pub leader: i32,
     /// Leader epoch, or -1 if unknown.
     pub leader_epoch: i32,
@@ -272,6 +272,10 @@ impl Cluster {
         &self.brokers
     }
 
+    pub(crate) fn is_local(&self) -> bool {
+        matches!(self.bootstrap, Bootstrap::Local(_))
+    }
+
     pub(crate) fn is_cancelled(&self) -> bool {
         (self.config.is_cancelled)()
     }
@@ -297,13 +301,17 @@ impl Cluster {
         Ok(&self.brokers)
     }
 
-    /// Sends a request to the controller. If none is known, the bootstrap broker forwards it.
+    /// Sends a request to the controller. If none is known, or it refuses the connection, the
+    /// bootstrap broker forwards it.
     pub fn call_controller<R: Request>(&mut self, request: &R) -> Result<R::Response> {
         self.metadata(Some(Vec::new()), false)?;
-        match self.brokers.contains_key(&self.controller) {
-            true => self.broker(self.controller)?.call(request),
-            false => self.entry.call(request),
+        if self.brokers.contains_key(&self.controller) {
+            match self.broker(self.controller) {
+                Err(error) if is_disconnected(&error) => {}
+                link => return link?.call(request),
+            }
         }
+        self.entry.call(request)
     }
 
     /// The connection to a broker, opened on first use.
@@ -369,12 +377,13 @@ impl Cluster {
     }
 
     /// Fetches a topic's metadata, waiting up to `wait` until every partition has a leader.
-    /// `create` allows auto-creation.
+    /// `create` allows auto-creation. [`Cluster::available_topic`] tolerates offline partitions.
     pub fn topic(&mut self, name: &str, create: bool, wait: Duration) -> Result<Topic> {
         self.find(name, create, create, wait)
     }
 
     /// All topics whose partitions have leaders, sorted by name.
+    /// [`describe_topics`](crate::admin::describe_topics) also has the others.
     pub fn topics(&mut self) -> Result<Vec<Topic>> {
         let found = self.metadata(None, false)?.topics.into_iter();
         let named = found.filter_map(|topic| Some((topic.name.clone()?.detached(), topic)));

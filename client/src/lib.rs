@@ -27,6 +27,7 @@
 
 mod address;
 pub mod admin;
+mod available;
 pub mod client_properties;
 mod cluster;
 pub mod connection;
@@ -48,6 +49,7 @@ pub mod transport;
 
 pub use address::{Address, Brokers};
 pub use anyhow::{Error, Result};
+pub use available::Partial;
 pub use cluster::{ClientConfig, Cluster, LocalBroker, Partition, RETRY_BACKOFF, Topic};
 pub use connection::{Connection, is_disconnected};
 pub use consumer::{Consumer, ConsumerConfig, ConsumerRecord};

@@ -1,7 +1,7 @@
 //! Offset lookups: earliest, latest and by timestamp.
 
 use crate::time::parse_time;
-use crate::{BrokerError, Cluster, Topic, check_code};
+use crate::{BrokerError, Cluster, Partial, Partition, Topic, check_code};
 use anyhow::{Context, Result, ensure};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::list_offsets::{
@@ -91,10 +91,17 @@ pub fn resolve(
     indexes: &[i32],
     start: Start,
 ) -> Result<BTreeMap<i32, OffsetRange>> {
-    let firsts = list(cluster, topic, indexes, EARLIEST)?;
-    let ends = list(cluster, topic, indexes, LATEST)?;
+    resolve_with(indexes, start, |timestamp| list(cluster, topic, indexes, timestamp))
+}
+
+fn resolve_with(
+    indexes: &[i32],
+    start: Start,
+    mut list: impl FnMut(i64) -> Result<BTreeMap<i32, ListOffsetsPartitionResponse>>,
+) -> Result<BTreeMap<i32, OffsetRange>> {
+    let (firsts, ends) = (list(EARLIEST)?, list(LATEST)?);
     let times = match start {
-        Start::Time(ms) => list(cluster, topic, indexes, ms)?,
+        Start::Time(ms) => list(ms)?,
         _ => BTreeMap::new(),
     };
     let place = |index: &i32| {
@@ -113,6 +120,22 @@ pub fn resolve(
     Ok(indexes.iter().map(place).collect())
 }
 
+/// Like [`resolve`], for those of the `wanted` partitions that are available; for all if it is
+/// empty. Also returns the topic's metadata.
+pub fn resolve_available(
+    cluster: &mut Cluster,
+    topic: &str,
+    wanted: &[i32],
+    start: Start,
+    wait: Duration,
+) -> Result<(Topic, Partial<BTreeMap<i32, OffsetRange>>)> {
+    let (topic, ranges) =
+        cluster.call_leaders(topic, wanted, wait, |cluster, topic, _, some| {
+            resolve_with(some, start, |timestamp| list_once(cluster, topic, some, timestamp))
+        })?;
+    Ok((topic, ranges.map(|all| all.into_iter().flatten().collect())))
+}
+
 /// Looks up a timestamp (milliseconds, [`EARLIEST`] or [`LATEST`]) in each partition. Follows
 /// leader changes since `topic` was fetched.
 pub fn list(
@@ -123,7 +146,7 @@ pub fn list(
 ) -> Result<BTreeMap<i32, ListOffsetsPartitionResponse>> {
     match list_once(cluster, topic, indexes, timestamp) {
         Err(error) if has_moved(&error) => cluster.with_retries(ELECTION_TIMEOUT, |cluster| {
-            let topic = cluster.topic(&topic.name, false, ELECTION_TIMEOUT)?;
+            let topic = cluster.available_topic(&topic.name, indexes, ELECTION_TIMEOUT)?;
             list_once(cluster, &topic, indexes, timestamp)
         }),
         result => result,
@@ -142,6 +165,10 @@ fn list_once(
     timestamp: i64,
 ) -> Result<BTreeMap<i32, ListOffsetsPartitionResponse>> {
     let wanted = topic.partitions.iter().filter(|p| indexes.contains(&p.index));
+    if let Some(Partition { index, .. }) = wanted.clone().find(|p| p.leader < 0) {
+        let code = ErrorCode::LEADER_NOT_AVAILABLE.0;
+        check_code(code, None, || format!("use partition {index} of {}", topic.name))?;
+    }
     let wanted = wanted.map(|p| (p.leader, topic.name.clone(), p.index));
     let mut found = BTreeMap::new();
     for ((_, index), response) in list_all(cluster, wanted, timestamp)? {

@@ -93,6 +93,11 @@ impl Security {
         self.login.as_ref().map(|(mechanism, _)| *mechanism)
     }
 
+    /// The SASL credentials, if any.
+    pub fn credentials(&self) -> Option<&Credentials> {
+        self.login.as_ref().map(|(_, credentials)| credentials)
+    }
+
     /// Whether it has neither TLS nor SASL.
     pub fn is_plaintext(&self) -> bool {
         self.tls.is_none() && self.login.is_none()

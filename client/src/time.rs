@@ -22,7 +22,9 @@ pub fn parse_time(text: &str) -> Result<i64> {
     Ok((now_ms() - age).max(0))
 }
 
-fn duration_ms(mut text: &str) -> Option<i64> {
+/// The milliseconds of a duration such as `90s` or `1h30m`, with the units of [`parse_time`].
+pub fn duration_ms(text: &str) -> Option<i64> {
+    let mut text = Some(text).filter(|text| !text.is_empty())?;
     let mut total: i64 = 0;
     while !text.is_empty() {
         let (number, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);

@@ -1,6 +1,6 @@
 //! Configs of topics, brokers and groups.
 
-use crate::{Cluster, check_code};
+use crate::{Cluster, ErrorCode, check_code};
 use anyhow::{Context, Result};
 use sordini_wire::message::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
@@ -14,6 +14,7 @@ use std::fmt;
 /// Resource types of the config APIs.
 const RESOURCE_TOPIC: i8 = 2;
 const RESOURCE_BROKER: i8 = 4;
+const RESOURCE_CLIENT_METRICS: i8 = 16;
 const RESOURCE_GROUP: i8 = 32;
 /// Operations of IncrementalAlterConfigs.
 const OPERATION_SET: i8 = 0;
@@ -105,7 +106,16 @@ fn alter<'a>(
     let resources =
         vec![AlterConfigsResource { resource_type, resource_name, configs, ..Default::default() }];
     let request = IncrementalAlterConfigsRequest { resources, validate_only, ..Default::default() };
-    for result in cluster.call_controller(&request)?.responses {
+    let mut response = cluster.call_controller(&request)?;
+    // Kafka takes a broker's own configs only on that broker.
+    let node = request.resources[0].resource_name.parse().ok();
+    if let Some(node) = node.filter(|_| resource_type == RESOURCE_BROKER)
+        && response.responses.iter().any(|one| one.error_code == ErrorCode::INVALID_REQUEST.0)
+        && let Ok(broker) = cluster.broker(node)
+    {
+        response = broker.call(&request)?;
+    }
+    for result in response.responses {
         check_code(result.error_code, result.error_message.as_deref(), || {
             format!("alter the configs of {shown}")
         })?;
@@ -157,4 +167,23 @@ pub fn describe_group_configs(
     group: &str,
 ) -> Result<Vec<DescribeConfigsResourceResult>> {
     describe(cluster, None, ((RESOURCE_GROUP, group.into()), &format!("the group {group}")), None)
+}
+
+/// Sets configs of a subscription to client metrics (KIP-714), which exists while it has any.
+pub fn alter_subscription<'a>(
+    cluster: &mut Cluster,
+    name: &str,
+    configs: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+) -> Result<()> {
+    let shown = format!("the subscription {name}");
+    alter(cluster, ((RESOURCE_CLIENT_METRICS, name.into()), &shown), configs, false)
+}
+
+/// Describes the configs of a subscription to client metrics.
+pub fn describe_subscription(
+    cluster: &mut Cluster,
+    name: &str,
+) -> Result<Vec<DescribeConfigsResourceResult>> {
+    let shown = format!("the subscription {name}");
+    describe(cluster, None, ((RESOURCE_CLIENT_METRICS, name.into()), &shown), None)
 }

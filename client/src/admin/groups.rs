@@ -9,8 +9,10 @@ mod streams;
 pub use streams::{Subtopology, Task, Tasks, Topology};
 
 use crate::offsets::{LATEST, list_all};
-use crate::{Cluster, Connection, TopicPartition, check_code, error_code};
+use crate::{Cluster, Connection, Partial, TopicPartition};
+use crate::{check_code, error_code, is_disconnected};
 use anyhow::Result;
+use sordini_core::metadata::OFFSETS_TOPIC;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::consumer_group_describe as new;
 use sordini_wire::message::describe_groups as classic;
@@ -78,15 +80,31 @@ pub fn list(cluster: &mut Cluster) -> Result<Vec<(i32, ListedGroup)>> {
     let nodes: Vec<i32> = cluster.nodes()?.keys().copied().collect();
     let mut groups = Vec::new();
     for node in nodes {
-        let response = cluster.broker(node)?.call(&ListGroupsRequest::default())?;
-        check_code(response.error_code, None, || format!("list the groups of node {node}"))?;
-        groups.extend(response.groups.into_iter().map(|group| (node, group)));
+        groups.extend(list_on(cluster, node)?);
     }
     groups.sort_by(|(_, a), (_, b)| a.group_id.cmp(&b.group_id));
     Ok(groups)
 }
 
-/// The high watermarks of those of the partitions that exist and have a leader.
+/// Like [`list`], but it waits up to `wait` for elections, and names the coordinators that stay
+/// unavailable instead of failing or omitting their groups silently.
+pub fn list_available(
+    cluster: &mut Cluster,
+    wait: Duration,
+) -> Result<Partial<Vec<(i32, ListedGroup)>>> {
+    Ok(cluster.call_all_coordinators(OFFSETS_TOPIC, wait, list_on)?.map(|lists| {
+        let named = lists.into_iter().flatten().map(|one| (one.1.group_id.clone(), one));
+        named.collect::<BTreeMap<_, _>>().into_values().collect()
+    }))
+}
+
+fn list_on(cluster: &mut Cluster, node: i32) -> Result<Vec<(i32, ListedGroup)>> {
+    let response = cluster.broker(node)?.call(&ListGroupsRequest::default())?;
+    check_code(response.error_code, None, || format!("list the groups of node {node}"))?;
+    Ok(response.groups.into_iter().map(|group| (node, group)).collect())
+}
+
+/// The high watermarks of those of the partitions that exist and have a reachable leader.
 pub fn end_offsets(
     cluster: &mut Cluster,
     wanted: &BTreeSet<TopicPartition>,
@@ -102,7 +120,16 @@ pub fn end_offsets(
         led.map(move |partition| (partition.leader_id, name.clone(), partition.partition_index))
     });
     let known = known.filter(|(_, topic, index)| wanted.contains(&(topic.clone(), *index)));
-    let found = list_all(cluster, known.collect::<Vec<_>>(), LATEST)?.into_iter();
+    let mut known: Vec<_> = known.collect();
+    known.sort_by_key(|(leader, ..)| *leader);
+    let mut found = BTreeMap::new();
+    for led in known.chunk_by(|a, b| a.0 == b.0) {
+        match list_all(cluster, led.iter().cloned(), LATEST) {
+            Err(error) if is_disconnected(&error) => cluster.disconnect(led[0].0),
+            ends => found.extend(ends?),
+        }
+    }
+    let found = found.into_iter();
     Ok(found.filter(|(_, p)| p.error_code == 0).map(|(place, p)| (place, p.offset)).collect())
 }
 

@@ -8,6 +8,8 @@ mod records;
 pub use assignor::Assignment;
 pub use member::{GroupMember, MemberState};
 
+use crate::admin::describe_topic;
+use crate::available::GRACE;
 use crate::offsets::{self, Start};
 use crate::{Cluster, Connection, TopicPartition, check_code, error_code};
 use crate::{is_disconnected, is_retriable};
@@ -108,6 +110,8 @@ pub type PartitionErrors = Vec<(TopicPartition, Error)>;
 struct Cursor {
     /// The next offset to consume.
     position: i64,
+    /// Where to begin once the partition has a leader. Until then `position` means nothing.
+    unresolved: Option<Start>,
     /// The offset at which consumption stops, if any.
     end: Option<i64>,
     leader: Option<i32>,
@@ -138,6 +142,7 @@ pub struct Consumer {
     has_leaders: bool,
     /// Rotates the order of partitions, so that a busy one cannot starve the others.
     rotation: usize,
+    outlasts_offline: bool,
 }
 
 impl Consumer {
@@ -146,14 +151,41 @@ impl Consumer {
         Consumer { config, ..Consumer::default() }
     }
 
-    /// Assigns every partition of a topic, starting at `start`.
+    /// Assigns every partition of a topic, starting at `start`. An offline partition is read once
+    /// it returns; see [`Consumer::offline`].
     pub fn assign_topic(&mut self, cluster: &mut Cluster, topic: &str, start: Start) -> Result<()> {
-        let topic = cluster.topic(topic, false, cluster.config().timeout)?;
-        let indexes: Vec<i32> = topic.partitions.iter().map(|p| p.index).collect();
-        for (index, range) in offsets::resolve(cluster, &topic, &indexes, start)? {
-            self.assign((topic.name.clone(), index), range.start, None);
+        let timeout = cluster.config().timeout;
+        let (topic, ranges) = offsets::resolve_available(cluster, topic, &[], start, timeout)?;
+        for partition in &topic.partitions {
+            let id = (topic.name.clone(), partition.index);
+            match ranges.found.get(&partition.index) {
+                Some(range) => self.assign(id, range.start, None),
+                None => self.assign_from(id, start),
+            }
         }
         Ok(())
+    }
+
+    /// Assigns a partition, and resolves `start` in the first fetch for which it has a leader.
+    pub fn assign_from(&mut self, partition: TopicPartition, start: Start) {
+        self.has_leaders = false;
+        self.cursors.insert(partition, Cursor { unresolved: Some(start), ..Cursor::default() });
+    }
+
+    /// The assigned partitions that have had no leader for some seconds, or since they were
+    /// assigned. [`Consumer::poll`] reads the others meanwhile.
+    pub fn offline(&self) -> BTreeSet<TopicPartition> {
+        let is_offline = |cursor: &Cursor| {
+            let has_lasted = cursor.failing_since.is_some_and(|since| since.elapsed() >= GRACE);
+            cursor.leader.is_none() && (cursor.unresolved.is_some() || has_lasted)
+        };
+        self.cursors.iter().filter(|(_, c)| is_offline(c)).map(|(id, _)| id.clone()).collect()
+    }
+
+    /// Keeps offline partitions from failing [`Consumer::poll`] after the timeout, as long as any
+    /// assigned partition has a leader.
+    pub fn outlast_offline_partitions(&mut self) {
+        self.outlasts_offline = true;
     }
 
     /// Assigns a partition, or moves its position. Consumption stops before `end`, if given, or
@@ -175,14 +207,15 @@ impl Consumer {
         self.topic_ids.clear();
     }
 
-    /// The next offset of each assigned partition.
+    /// The next offset of each assigned partition, unless it is not resolved yet.
     pub fn positions(&self) -> BTreeMap<TopicPartition, i64> {
-        self.cursors.iter().map(|(partition, c)| (partition.clone(), c.position)).collect()
+        let resolved = self.cursors.iter().filter(|(_, cursor)| cursor.unresolved.is_none());
+        resolved.map(|(partition, cursor)| (partition.clone(), cursor.position)).collect()
     }
 
-    /// The next offset of a partition, if it is assigned.
+    /// The next offset of a partition, if it is assigned and resolved.
     pub fn position(&self, partition: &TopicPartition) -> Option<i64> {
-        self.cursors.get(partition).map(|cursor| cursor.position)
+        self.cursors.get(partition).filter(|c| c.unresolved.is_none()).map(|c| c.position)
     }
 
     /// How far a partition's position is behind the end that its latest response reported.
@@ -260,7 +293,7 @@ impl Consumer {
         broker: &mut Connection,
         handler: impl FnMut(ConsumerRecord<'_>) -> ControlFlow<()>,
     ) -> Result<PartitionErrors> {
-        let active = self.cursors.iter().filter(|(_, cursor)| cursor.is_active());
+        let active = self.cursors.iter().filter(|(_, c)| c.is_active() && c.unresolved.is_none());
         let active: Vec<_> = active.map(|(partition, _)| partition.clone()).collect();
         self.fetch_in_order(broker, &active, handler)
     }
@@ -313,12 +346,33 @@ impl Consumer {
                 };
                 match usable {
                     Ok(()) => cursor.leader = leaders.get(index).copied(),
-                    Err(error) => errors.push((partition.clone(), error)),
+                    Err(error) => {
+                        // A broker has responded, so a later disconnect gets its whole timeout.
+                        cursor.disconnected_since = None;
+                        errors.push((partition.clone(), error));
+                    }
                 }
             }
         }
+        self.resolve_starts(cluster, &mut errors);
         self.has_leaders = true;
         Ok(errors)
+    }
+
+    /// Finds the positions of unresolved partitions that have a leader.
+    fn resolve_starts(&mut self, cluster: &mut Cluster, errors: &mut PartitionErrors) {
+        for (partition @ (name, index), cursor) in &mut self.cursors {
+            let (Some(start), Some(leader)) = (cursor.unresolved, cursor.leader) else { continue };
+            let topic = describe_topic(cluster, name, false);
+            match topic.and_then(|topic| offsets::resolve(cluster, &topic, &[*index], start)) {
+                Ok(ranges) => (cursor.position, cursor.unresolved) = (ranges[index].start, None),
+                Err(error) => {
+                    cluster.disconnect(leader);
+                    cursor.leader = None;
+                    errors.push((partition.clone(), error));
+                }
+            }
+        }
     }
 
     /// The partitions to fetch from each leader, in the order in which records are delivered.
@@ -442,12 +496,14 @@ impl Consumer {
 
     /// Returns the first error that is not retriable or has lasted too long.
     fn tolerate(&mut self, errors: PartitionErrors, now: Instant, timeout: Duration) -> Result<()> {
+        let outlasts = self.outlasts_offline && self.cursors.values().any(|c| c.leader.is_some());
         for (partition, error) in errors {
             let cursor = self.cursors.get_mut(&partition).expect("it was fetched");
             let limit = match (cursor.leader, error_code(&error)) {
-                _ if !is_retriable(&error) => return Err(error),
+                _ if !is_retriable(&error) && !is_disconnected(&error) => return Err(error),
                 // The metadata confirms that the topic was deleted.
                 (None, Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)) => return Err(error),
+                (None, _) if outlasts => Duration::MAX,
                 (None, _) => timeout,
                 (Some(_), _) => PARTITION_RETRY_MAX,
             };

@@ -115,11 +115,15 @@ pub struct Producer<C: BorrowMut<Cluster> = Cluster> {
 }
 
 impl<C: BorrowMut<Cluster>> Producer<C> {
-    /// Waits until every partition of `topic` has a leader.
+    /// Waits for elections in `topic`, but not for offline partitions. Records without a key or a
+    /// partition avoid those. Any other record waits for its partition until the timeout, and is
+    /// never sent to another.
     pub fn new(mut cluster: C, topic: &str, config: ProducerConfig) -> Result<Producer<C>> {
         let needs_all = config.idempotent || config.transaction.is_some();
         ensure!(!needs_all || config.acks == Acks::All, "an idempotent producer needs acks=all");
-        let topic = cluster.borrow_mut().topic(topic, config.create_topic, config.timeout)?;
+        let topic = (topic, config.create_topic);
+        let topic =
+            cluster.borrow_mut().await_elections(topic, &[], config.timeout, Duration::ZERO)?;
         let partitioner = Partitioner::new(topic.partitions.len());
         let sender = Sender::new(cluster, topic, config)?;
         Ok(Producer { sender, partitioner, open: BTreeMap::new(), records: 0 })
@@ -128,6 +132,13 @@ impl<C: BorrowMut<Cluster>> Producer<C> {
     /// The topic's metadata.
     pub fn topic(&self) -> &Topic {
         &self.sender.topic
+    }
+
+    /// Makes records fail within seconds, instead of after the timeout, if they need a partition
+    /// that is offline now and has not returned since.
+    pub fn reject_offline_partitions(&mut self) {
+        let offline = self.sender.topic.partitions.iter().filter(|partition| partition.leader < 0);
+        self.sender.rejected = offline.map(|partition| partition.index).collect();
     }
 
     /// Why this producer is not idempotent, if it fell back because that was optional.
@@ -159,8 +170,12 @@ impl<C: BorrowMut<Cluster>> Producer<C> {
         }
         let batch_bytes = self.sender.config.batch_bytes.min(limits.batch_bytes_max);
         let partition = loop {
-            let chosen = || self.partitioner.partition(record.key) as i32;
-            let partition = record.partition.unwrap_or_else(chosen);
+            let partition = self.choose(&record);
+            if !self.topic().has_leader(partition) {
+                // No later record may be stored if this one fails.
+                self.flush()?;
+                self.sender.await_leader(partition, self.records + 1)?;
+            }
             if self.open.get(&partition).is_none_or(|open| open.size() + size <= batch_bytes) {
                 break partition;
             }
@@ -210,13 +225,30 @@ impl<C: BorrowMut<Cluster>> Producer<C> {
     /// Sends the buffered records and waits until all are acknowledged.
     pub fn flush(&mut self) -> Result<()> {
         self.dispatch()?;
-        self.sender.flush()
+        self.sender.flush()?;
+        self.sender.look_for_returned_leaders();
+        Ok(())
     }
 
     /// Flushes and releases the cluster.
     pub fn close(mut self) -> Result<Summary> {
         self.flush()?;
         Ok(std::mem::take(&mut self.sender.summary))
+    }
+
+    /// The partition of a record. It lacks a leader only if there is no choice.
+    fn choose(&mut self, record: &Record<'_>) -> i32 {
+        if let Some(partition) = record.partition {
+            return partition;
+        }
+        let choices = if record.key.is_none() { self.topic().partitions.len() } else { 0 };
+        for _ in 0..choices {
+            if self.topic().has_leader(self.partitioner.partition(None) as i32) {
+                break;
+            }
+            self.partitioner.advance();
+        }
+        self.partitioner.partition(record.key) as i32
     }
 
     fn send_open(&mut self, partition: i32) -> Result<()> {

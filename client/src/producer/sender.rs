@@ -11,6 +11,8 @@ use super::batch::{OpenBatch, PendingBatch};
 use super::limits::TopicLimits;
 use super::transaction::PRODUCE_V1;
 use super::{ProducerConfig, produce_request};
+use crate::admin::describe_topic;
+use crate::available::is_transient;
 use crate::connection::RequestHandle;
 use crate::{BrokerError, Cluster, RETRY_BACKOFF, Topic, check_code, error_code, is_disconnected};
 use anyhow::{Result, anyhow, bail};
@@ -27,6 +29,8 @@ use std::time::{Duration, Instant};
 const IN_FLIGHT_MAX: usize = 5;
 /// Records up to this size are batched without a trial, unless the topic's limit is lower.
 const UNTRIED_BYTES_MAX: usize = 256 << 10;
+/// How often offline partitions are looked up, so that records without a key return to them.
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(5);
 /// The last Produce version that uses topic names instead of IDs.
 pub const PRODUCE_BY_NAME: i16 = 12;
 
@@ -107,6 +111,9 @@ pub struct Sender<C> {
     pub summary: Summary,
     /// The ordinal of the first record of the batch that failed.
     pub failed: Option<u64>,
+    /// Offline partitions that are not waited for.
+    pub rejected: BTreeSet<i32>,
+    looked_up: Instant,
 }
 
 impl<C: BorrowMut<Cluster>> Sender<C> {
@@ -137,6 +144,8 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
             accepted_bytes: 0,
             summary: Summary::default(),
             failed: None,
+            rejected: BTreeSet::new(),
+            looked_up: Instant::now(),
         })
     }
 
@@ -191,7 +200,7 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
             && Instant::now() < deadline
         {
             sleep(RETRY_BACKOFF);
-            result = self.refresh(deadline).and_then(|()| self.store(&batch));
+            result = self.refresh(partition, deadline).and_then(|()| self.store(&batch));
         }
         result.map_err(|error| self.fail(&batch, error))
     }
@@ -363,7 +372,7 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
             let ready = match is_broken {
                 true => {
                     sleep(RETRY_BACKOFF);
-                    self.refresh(deadline)
+                    self.refresh(pending.partition, deadline)
                 }
                 false => Ok(()),
             };
@@ -401,20 +410,56 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
         error
     }
 
-    fn refresh(&mut self, deadline: Instant) -> Result<()> {
-        self.cluster.borrow_mut().reconnect()?;
+    /// Waits, while nothing is in flight, for a leader of the partition of the record `ordinal`.
+    pub fn await_leader(&mut self, partition: i32, ordinal: u64) -> Result<()> {
+        let deadline = Instant::now() + self.config.timeout;
+        loop {
+            let found = self.refresh(partition, deadline).and_then(|()| self.leader(partition));
+            let Err(error) = found else { return Ok(()) };
+            let is_over = self.rejected.contains(&partition) || Instant::now() >= deadline;
+            if is_over || !is_transient(&error) {
+                self.failed = Some(ordinal);
+                return Err(error);
+            }
+            sleep(RETRY_BACKOFF);
+        }
+    }
+
+    /// Call it while nothing is in flight. A failure is left for the next batch to find.
+    pub fn look_for_returned_leaders(&mut self) {
+        let is_due = self.looked_up.elapsed() >= LOOKUP_INTERVAL;
+        if is_due && self.topic.partitions.iter().any(|partition| partition.leader < 0) {
+            let found = describe_topic(self.cluster.borrow_mut(), &self.topic.name, false);
+            let _ = found.and_then(|topic| self.adopt(topic));
+            self.looked_up = Instant::now();
+        }
+    }
+
+    /// Reconnects and looks the leaders up. Only an election in `partition` is waited for.
+    fn refresh(&mut self, partition: i32, deadline: Instant) -> Result<()> {
+        let cluster = self.cluster.borrow_mut();
+        cluster.reconnect()?;
         let left = deadline.saturating_duration_since(Instant::now());
-        let topic = self.cluster.borrow_mut().topic(&self.topic.name, false, left)?;
+        let topic = cluster.available_topic(&self.topic.name, &[partition], left)?;
+        self.adopt(topic)
+    }
+
+    fn adopt(&mut self, topic: Topic) -> Result<()> {
         if topic.id != self.topic.id {
             bail!("the topic {} was deleted and recreated", topic.name);
         }
+        self.rejected.retain(|partition| !topic.has_leader(*partition));
         self.topic = topic;
         Ok(())
     }
 
     fn leader(&self, partition: i32) -> Result<i32> {
+        let name = &self.topic.name;
         let found = self.topic.partitions.iter().find(|p| p.index == partition);
-        Ok(found.ok_or_else(|| anyhow!("{} has no partition {partition}", self.topic.name))?.leader)
+        let leader = found.ok_or_else(|| anyhow!("{name} has no partition {partition}"))?.leader;
+        let code = if leader < 0 { ErrorCode::LEADER_NOT_AVAILABLE } else { ErrorCode::NONE };
+        check_code(code.0, None, || format!("produce to partition {partition} of {name}"))?;
+        Ok(leader)
     }
 
     fn stored(&mut self, pending: &PendingBatch, base_offset: i64) {
@@ -474,9 +519,4 @@ fn is_record_error(error: &anyhow::Error) -> bool {
 fn is_wrong_leader(error: &anyhow::Error) -> bool {
     let code = error_code(error);
     matches!(code, Some(ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::LEADER_NOT_AVAILABLE))
-}
-
-/// Whether a retry may succeed.
-fn is_transient(error: &anyhow::Error) -> bool {
-    crate::is_retriable(error) || is_disconnected(error)
 }
