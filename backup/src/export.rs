@@ -4,13 +4,17 @@
 //! cluster does not have, and Kafka refuses some histories that earlier releases wrote. So each
 //! group is written once, with its type and offsets, and without its members.
 
+mod logs;
+
+pub use logs::logs;
+
 use crate::Host;
 use crate::disk::Disk;
 use crate::host::Course;
 use crate::import::groups::Commits;
 use crate::import::kafka::KafkaLog;
 use crate::import::{OFFSETS_TOPIC, batches};
-use crate::restore::stopped_nodes;
+use crate::restore::{Found, stopped_nodes};
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use sordini_core::group::Groups;
@@ -49,15 +53,21 @@ pub struct Report {
     pub offsets: usize,
     /// Start offsets in [`SCRIPT`].
     pub share_offsets: usize,
+    /// Partitions of other topics, which only [`logs()`] exports.
+    pub partitions: usize,
 }
 
 /// Creates `target`, with a directory for each partition of `__consumer_offsets`, and
 /// [`SCRIPT`]. `dirs` are only read.
 pub fn groups(host: &dyn Host, dirs: &[PathBuf], target: &Path) -> Result<Report> {
-    let (disk, nodes) = (host.disk(), stopped_nodes(host, dirs)?);
+    groups_of(host, &stopped_nodes(host, dirs)?, target)
+}
+
+fn groups_of(host: &dyn Host, nodes: &Found, target: &Path) -> Result<Report> {
+    let disk = host.disk();
     let (metadata, mut report) = (&nodes.metadata, Report::default());
     let (mut segments, mut script) = (Vec::new(), SCRIPT_HEAD.to_owned());
-    let next_id = metadata.producer_id_next();
+    let next_id = logs::next_producer_id(host, nodes)?;
     script += &format!("sordini cluster skip-producer-ids {next_id} \"$@\"\n");
     let topic = metadata.topic(OFFSETS_TOPIC);
     for key in topic.iter().flat_map(|t| (0..t.partitions.len() as u32).map(|n| (t.id, n))) {
