@@ -4,8 +4,9 @@ use crate::cli::BrokerArg;
 use crate::output::{combine_errors, count, json_text, print, table, visible};
 use anyhow::{Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
+use serde::{Deserialize, Serialize};
 use serde_json::json;
-use sordini_client::check_code;
+use sordini_client::{Cluster, check_code};
 use sordini_core::acl::filter::{allows, is_prefix, pattern_code, permission_code};
 use sordini_core::acl::{ANY, CLUSTER, Kind, Operation};
 use sordini_core::auth::Principal;
@@ -225,9 +226,7 @@ fn add(args: &AddArgs) -> Result<()> {
     let answer = args.broker.connect()?.call_controller(&request)?;
     let mut refused = Vec::new();
     for (result, asked) in answer.results.iter().zip(request.creations) {
-        let names = (asked.resource_type, asked.resource_name, asked.resource_pattern_type);
-        let numbers = (asked.operation, asked.permission_type);
-        let said = entry((asked.principal, asked.host), names, numbers)?.row().join(" ");
+        let said = sentence(asked)?;
         match check_code(result.error_code, result.error_message.as_deref(), || {
             format!("add the ACL \"{said}\"")
         }) {
@@ -238,47 +237,105 @@ fn add(args: &AddArgs) -> Result<()> {
     combine_errors(refused)
 }
 
-fn list(args: &ListArgs) -> Result<()> {
+/// The ACLs of one user or of all.
+pub fn all(cluster: &mut Cluster, user: Option<&str>) -> Result<Vec<AclCreation>> {
     let request = DescribeAclsRequest {
         resource_type_filter: WHATEVER,
         resource_name_filter: None,
         pattern_type_filter: WHATEVER,
-        principal_filter: args.user.as_deref().map(|user| principal(user).into()),
+        principal_filter: user.map(|user| principal(user).into()),
         host_filter: None,
         operation: WHATEVER,
         permission_type: WHATEVER,
         ..Default::default()
     };
-    let answer = args.broker.connect()?.call(&request)?;
+    let answer = cluster.call(&request)?;
     check_code(answer.error_code, answer.error_message.as_deref(), || "list ACLs".into())?;
-    let wanted = args.things.all();
-    let mut entries = Vec::new();
+    let mut all = Vec::new();
     for resource in answer.resources {
-        let names = (resource.resource_type, resource.resource_name, resource.pattern_type);
-        for acl in resource.acls {
-            let numbers = (acl.operation, acl.permission_type);
-            entries.push(entry((acl.principal, acl.host), names.clone(), numbers)?);
+        all.extend(resource.acls.into_iter().map(|acl| AclCreation {
+            resource_type: resource.resource_type,
+            resource_name: resource.resource_name.clone(),
+            resource_pattern_type: resource.pattern_type,
+            principal: acl.principal,
+            host: acl.host,
+            operation: acl.operation,
+            permission_type: acl.permission_type,
+            ..Default::default()
+        }));
+    }
+    Ok(all)
+}
+
+fn entry_of(acl: AclCreation) -> Result<Entry> {
+    let names = (acl.resource_type, acl.resource_name, acl.resource_pattern_type);
+    entry((acl.principal, acl.host), names, (acl.operation, acl.permission_type))
+}
+
+/// An ACL as JSON has it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Acl {
+    principal: String,
+    allows: bool,
+    operation: String,
+    kind: String,
+    name: String,
+    prefix: bool,
+    host: String,
+}
+
+impl Acl {
+    fn of(entry: &Entry) -> Acl {
+        Acl {
+            principal: entry.principal.to_string(),
+            allows: entry.allows,
+            operation: entry.operation.word().into(),
+            kind: entry.thing.kind.word().into(),
+            name: entry.thing.name.clone(),
+            prefix: entry.thing.is_prefix,
+            host: entry.host.to_string(),
         }
     }
+
+    /// From the numbers of the protocol.
+    pub fn decode(acl: AclCreation) -> Result<Acl> {
+        Ok(Acl::of(&entry_of(acl)?))
+    }
+
+    /// To those numbers.
+    pub fn encode(&self) -> Result<AclCreation> {
+        let kind = Kind::ALL.iter().find(|kind| kind.word() == self.kind);
+        Ok(AclCreation {
+            resource_type: *kind.ok_or_else(|| anyhow!("unknown ACL kind {:?}", self.kind))? as i8,
+            resource_name: self.name.as_str().into(),
+            resource_pattern_type: pattern_code(self.prefix),
+            principal: self.principal.as_str().into(),
+            host: self.host.as_str().into(),
+            operation: operation(&self.operation)? as i8,
+            permission_type: permission_code(self.allows),
+            ..Default::default()
+        })
+    }
+}
+
+/// An ACL as a sentence.
+pub fn sentence(acl: AclCreation) -> Result<String> {
+    Ok(entry_of(acl)?.row().join(" "))
+}
+
+fn list(args: &ListArgs) -> Result<()> {
+    let (all, wanted) =
+        (all(&mut args.broker.connect()?, args.user.as_deref())?, args.things.all());
+    let mut entries = all.into_iter().map(entry_of).collect::<Result<Vec<_>>>()?;
     entries.retain(|entry| wanted.is_empty() || wanted.contains(&entry.thing));
     entries.sort_by_key(Entry::row);
     if args.json {
-        let entry = |entry: &Entry| {
-            json!({
-                "principal": &*entry.principal,
-                "allows": entry.allows,
-                "operation": entry.operation.word(),
-                "kind": entry.thing.kind.word(),
-                "name": entry.thing.name,
-                "prefix": entry.thing.is_prefix,
-                "host": &*entry.host,
-            })
-        };
-        let entries: Vec<_> = entries.iter().map(entry).collect();
+        let entries = json!(Vec::from_iter(entries.iter().map(Acl::of)));
         return Ok(print(&json_text(entries))?);
     }
     let rows: Vec<Vec<String>> = entries.iter().map(Entry::row).collect();
-    Ok(print(&table(&["user", "", "operation", "with", "from"], &rows))?)
+    Ok(print(&table(&["user", "permission", "operation", "resource", "host"], &rows))?)
 }
 
 fn delete(args: &DeleteArgs) -> Result<()> {

@@ -3,10 +3,11 @@
 //! What is checked is decided in `sordini-log`; here it gets the files. Reads only, under the lock that a
 //! broker would hold, so that none can start meanwhile.
 
-use crate::output::{Progress, count, print, size, visible};
+use crate::output::{Progress, count, json_text, print, size, visible};
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use clap::Args;
+use serde_json::json;
 use sordini_log::disk::{DirEntry, DiskError, DiskErrorKind, ReadAt};
 use sordini_log::storage::check::{Severity, Tree, check};
 use std::cell::RefCell;
@@ -21,13 +22,16 @@ pub struct CheckArgs {
     /// The data directory of a stopped broker, or a backup
     #[arg(default_value = "sordini-data")]
     dir: PathBuf,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
 }
 
 /// Runs the command. Damage is an error; remarks are not.
 pub fn run(args: &CheckArgs) -> Result<()> {
     let dir = &args.dir;
     if crate::backup::cluster::is_backup(dir) {
-        return crate::backup::cluster::check(dir);
+        return if args.json { backup_as_json(dir) } else { crate::backup::cluster::check(dir) };
     }
     let _lock = hold(dir)?;
     let progress = Progress::bytes(bytes_below(dir).unwrap_or(0));
@@ -54,11 +58,35 @@ pub fn run(args: &CheckArgs) -> Result<()> {
         count(checked.groups, "journal commit"),
         size(checked.journal_bytes),
     );
-    print(&text)?;
     let damaged = problems.iter().filter(|p| p.severity == Severity::Damage).count();
+    if args.json {
+        let problems = problems.iter().map(|problem| {
+            json!({ "damage": problem.severity == Severity::Damage, "file": problem.file,
+                    "message": problem.what })
+        });
+        text = json_text(json!({
+            "ok": damaged == 0, "problems": Vec::from_iter(problems), "logs": checked.logs,
+            "segments": checked.segments, "batches": checked.batches, "bytes": checked.bytes,
+            "journal_commits": checked.groups, "journal_bytes": checked.journal_bytes,
+        }));
+    }
+    print(&text)?;
     if damaged > 0 {
         bail!("{} in {}; see above", count(damaged as u64, "corrupt location"), dir.display());
     }
+    Ok(())
+}
+
+fn backup_as_json(dir: &Path) -> Result<()> {
+    let found = sordini_backup::cluster::check(&crate::backup::System::default(), dir)?;
+    let problems = found.damage.iter().map(|what| json!({ "damage": true, "message": what }));
+    print(&json_text(json!({
+        "ok": found.damage.is_empty(), "problems": Vec::from_iter(problems),
+        "cluster": found.cluster_id, "taken_ms": found.taken_ms, "partitions": found.partitions,
+        "bytes": found.bytes,
+    })))?;
+    let damaged = count(found.damage.len() as u64, "corrupt location");
+    ensure!(found.damage.is_empty(), "{damaged} in {}; see above", dir.display());
     Ok(())
 }
 
@@ -181,7 +209,7 @@ mod tests {
     #[test]
     fn a_directory_that_is_not_ours_or_in_use_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        let args = CheckArgs { dir: dir.path().to_owned() };
+        let args = CheckArgs { dir: dir.path().to_owned(), json: false };
         assert!(run(&args).unwrap_err().to_string().contains("has no file .sordini"));
         for (text, said) in [("format 9\n", "has format 9"), ("x", "expected \"format ")] {
             fs::write(dir.path().join(".sordini"), text).unwrap();

@@ -10,6 +10,7 @@ use crate::{
     acl, allocator, backup, bench, check, cluster, consume, dev, dump, export, group, health,
     import, produce, serve, topic, user, watch,
 };
+use crate::{broker, client_metrics, definitions, profile, quota, schema, token, transaction};
 use anyhow::{Context, Result};
 use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
@@ -65,6 +66,36 @@ enum Command {
     /// Add, list and delete SCRAM users
     #[command(subcommand, after_help = USER_EXAMPLES)]
     User(user::UserCommand),
+    /// Create, list, renew and expire delegation tokens
+    #[command(subcommand, after_help = token::LIST_EXAMPLES)]
+    Token(token::TokenCommand),
+    /// List, set and delete client quotas
+    #[command(subcommand, after_help = quota::SET_EXAMPLES)]
+    Quota(quota::QuotaCommand),
+    /// Show and change the configs of running brokers, or unregister one
+    #[command(subcommand, after_help = broker::CONFIG_EXAMPLES)]
+    Broker(broker::BrokerCommand),
+    /// List, describe and abort transactions, and find hanging ones
+    #[command(subcommand, after_help = transaction::LIST_EXAMPLES)]
+    Transaction(transaction::TransactionCommand),
+    /// Move partitions to given nodes, and list or cancel such moves
+    #[command(subcommand, after_help = cluster::reassign::START_EXAMPLES)]
+    Reassignment(cluster::reassign::ReassignmentCommand),
+    /// Register, show, check and delete the schemas of a registry
+    #[command(subcommand, after_help = schema::EXAMPLES)]
+    Schema(schema::SchemaCommand),
+    /// List, set and delete subscriptions to the metrics of clients
+    #[command(subcommand, after_help = client_metrics::SET_EXAMPLES)]
+    ClientMetrics(client_metrics::ClientMetricsCommand),
+    /// Copy topics with their configs, ACLs and quotas to another cluster, without records
+    #[command(subcommand, after_help = definitions::EXAMPLES)]
+    Definitions(definitions::DefinitionsCommand),
+    /// Keep the addresses and credentials of clusters under names
+    #[command(subcommand, after_help = profile::SET_EXAMPLES)]
+    Profile(profile::ProfileCommand),
+    /// Write the state of a cluster to one file without secrets, for a bug report
+    #[command(after_help = cluster::diagnostics::EXAMPLES)]
+    Diagnostics(cluster::diagnostics::DiagnosticsArgs),
     /// Check whether a broker responds: exit code 0 if it does, 1 if not
     #[command(after_help = HEALTH_EXAMPLES)]
     Health(health::HealthArgs),
@@ -101,6 +132,9 @@ enum Command {
     /// Write the groups and offsets of a stopped broker as segments for Kafka
     #[command(after_help = EXPORT_EXAMPLES)]
     ExportGroups(export::ExportArgs),
+    /// Write all partitions and groups of a stopped broker or cluster as segments for Kafka
+    #[command(after_help = EXPORT_LOGS_EXAMPLES)]
+    ExportLogs(export::ExportArgs),
     /// Run the deterministic simulator: inject faults, replay and minimize failures
     #[cfg(feature = "sim")]
     #[command(subcommand, after_help = SIM_EXAMPLES)]
@@ -152,6 +186,16 @@ impl Cli {
             Command::Cluster(args) => cluster::run(&args),
             Command::Acl(command) => acl::run(command),
             Command::User(command) => user::run(command),
+            Command::Token(command) => token::run(command),
+            Command::Quota(command) => quota::run(command),
+            Command::Broker(command) => broker::run(command),
+            Command::Transaction(command) => transaction::run(command),
+            Command::Reassignment(command) => cluster::reassign::run(command),
+            Command::Schema(command) => schema::run(command),
+            Command::ClientMetrics(command) => client_metrics::run(command),
+            Command::Definitions(command) => definitions::run(command),
+            Command::Profile(command) => profile::run(command),
+            Command::Diagnostics(args) => cluster::diagnostics::run(&args),
             Command::Health(args) => health::run(&args),
             Command::Produce(args) => produce::run(args),
             Command::Consume(args) => consume::run(args),
@@ -163,7 +207,8 @@ impl Cli {
             Command::Restore(args) => backup::restore::run(&args),
             Command::Store(command) => crate::store::run(&command),
             Command::Import(args) => import::run(&args),
-            Command::ExportGroups(args) => export::run(&args),
+            Command::ExportGroups(args) => export::run(&args, false),
+            Command::ExportLogs(args) => export::run(&args, true),
             #[cfg(feature = "sim")]
             Command::Sim(_) => unreachable!("it has exit codes of its own, see `Cli::sim`"),
             #[cfg(not(feature = "sim"))]
@@ -186,7 +231,8 @@ Examples:
   sordini consume greetings
 
 `sordini help COMMAND` shows a command's options and examples. SORDINI_BROKER sets the default for
---broker. Exit codes: 0 success, 1 failure, 2 usage error, 130 or 143 interrupted.";
+--broker. Exit codes: 0 success, 1 failure, 2 usage error, 3 incomplete result (a part of the cluster
+is unavailable, and is named on standard error), 130 or 143 interrupted.";
 
 const CLUSTER_EXAMPLES: &str = "\
 Examples:
@@ -246,7 +292,7 @@ effect, or rejected; `sordini config check FILE` shows which.";
 
 const TOPIC_EXAMPLES: &str = "\
 Examples:
-  sordini topic create orders --partitions 12 --config retention.ms=604800000
+  sordini topic create orders --partitions 12 --config retention.ms=7d
   sordini topic list
   sordini topic describe orders
   sordini topic alter orders --partitions 24 --set cleanup.policy=compact --unset retention.ms
@@ -282,9 +328,11 @@ Examples:
   sordini produce orders --header source=import < orders.txt
   sordini produce orders --key-separator '\\t' --broker broker1.example:9092,broker2.example:9092
   sordini consume orders --json | sordini produce orders-copy --json
+  echo '{\"id\": 1}' | sordini produce orders --value-schema latest
 
 If the topic rejects a line, the command stops and reports its number. All earlier lines are stored,
-and no later ones.";
+and no later ones. The same holds for a line whose key belongs to an offline partition; with
+--timeout, that partition is waited for. Lines without a key go to the other partitions.";
 
 const CONSUME_EXAMPLES: &str = "\
 Examples:
@@ -296,9 +344,11 @@ Examples:
   sordini consume orders --partition 3 --from 1000 --format '%o %k: %v\\n'
   sordini consume orders --group billing --follow          as a member of a consumer group
   sordini consume jobs --share workers --follow            as a member of a share group
+  sordini consume orders --decode                          Avro, Protobuf or JSON Schema as JSON
 
 With --group or --share, records are committed or accepted after they are printed, and Ctrl-C leaves
-the group.";
+the group. Offline partitions are named and left out (exit code 3); --follow reads them once they
+return.";
 
 const BENCH_EXAMPLES: &str = "\
 Examples:
@@ -358,6 +408,13 @@ Examples:
 
 The data directory is only read. Each group keeps its type and offsets, and its members join again.
 The result replaces the segments of __consumer_offsets in a stopped Kafka; see docs/moving.md.";
+
+const EXPORT_LOGS_EXAMPLES: &str = "\
+Examples:
+  sordini export-logs /mnt/node1 /mnt/node2 /mnt/node3 --output logs
+
+It includes what export-groups writes. Each partition comes from its most complete replica, is
+verified, and loses its leader epochs, which a new Kafka has not reached; see docs/moving.md.";
 
 const IMPORT_EXAMPLES: &str = "\
 Examples:

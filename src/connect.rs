@@ -1,6 +1,9 @@
 //! The options that select a cluster: bootstrap brokers, timeout and client properties.
+//!
+//! A flag overrides the environment, which overrides a file of properties, and that a profile.
 
 use crate::topic::pair;
+use crate::{profile, registry};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
 use sordini_client::client_properties::{self, Properties};
@@ -18,6 +21,9 @@ const BROKER_VARIABLE: &str = "SORDINI_BROKER";
 /// The environment variable that names a properties file for all commands.
 const CONFIG_VARIABLE: &str = "SORDINI_COMMAND_CONFIG";
 
+/// The environment variable that names a profile for all commands.
+const PROFILE_VARIABLE: &str = "SORDINI_PROFILE";
+
 const PROTOCOL: &str = "security.protocol";
 const PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 
@@ -29,6 +35,17 @@ pub struct BrokerArg {
     #[arg(long, short, value_name = "HOST:PORT")]
     #[arg(visible_aliases = ["bootstrap-server", "brokers"], alias = "bootstrap-servers")]
     broker: Option<Bootstrap>,
+    #[command(flatten)]
+    pub client: ClientArgs,
+}
+
+/// The options that the clients of brokers and of schema registries share.
+#[derive(Args, Clone, Debug)]
+pub struct ClientArgs {
+    /// Take the settings that nothing else gives from this profile [default: $SORDINI_PROFILE, or
+    /// that of `sordini profile use`]
+    #[arg(long, value_name = "NAME")]
+    profile: Option<String>,
     /// How long to retry connection failures and retriable errors [default: 30]
     #[arg(long, value_name = "SECONDS")]
     timeout: Option<u32>,
@@ -44,9 +61,9 @@ pub struct BrokerArg {
 
 /// Bootstrap brokers, and the security protocol that their addresses begin with.
 #[derive(Clone, Debug)]
-struct Bootstrap {
-    brokers: Brokers,
-    protocol: Option<&'static str>,
+pub struct Bootstrap {
+    pub brokers: Brokers,
+    pub protocol: Option<&'static str>,
 }
 
 impl FromStr for Bootstrap {
@@ -88,43 +105,50 @@ impl BrokerArg {
 
     /// Whether the command line names brokers or client properties.
     pub fn is_given(&self) -> bool {
-        self.broker.is_some() || self.command_config.is_some() || !self.properties.is_empty()
+        let ClientArgs { profile, command_config, properties, .. } = &self.client;
+        let has_file = profile.is_some() || command_config.is_some();
+        self.broker.is_some() || has_file || !properties.is_empty()
     }
 
     /// How long to retry.
     pub fn timeout(&self) -> Duration {
-        self.given_timeout().unwrap_or(Duration::from_secs(30))
+        self.client.timeout()
     }
 
     /// `--timeout`, if the command line has it.
     pub fn given_timeout(&self) -> Option<Duration> {
-        self.timeout.map(|seconds| Duration::from_secs(seconds.into()))
+        self.client.timeout.map(|_| self.timeout())
     }
 
     /// Removes a `-X` property that the command itself obeys, under any of its `names`.
     /// [`BrokerArg::connect`] rejects those that no command has taken.
     pub fn take<T: FromStr<Err: Display>>(&mut self, names: &[&str]) -> Result<Option<T>> {
-        let taken = self.properties.extract_if(.., |(key, _)| names.contains(&key.as_str())).last();
+        let properties = &mut self.client.properties;
+        let taken = properties.extract_if(.., |(key, _)| names.contains(&key.as_str())).last();
         let parse = |(key, value): (String, String)| {
             value.parse().map_err(|error| anyhow!("-X {key}={value}: {error}"))
         };
         taken.map(parse).transpose()
     }
 
+    /// Whether a flag or the environment names the brokers.
+    pub fn names_brokers(&self) -> bool {
+        self.broker.is_some() || variable(BROKER_VARIABLE).is_some()
+    }
+
     fn resolve(&self) -> Result<(Brokers, Security)> {
-        let file = config_file(self.command_config.clone());
-        let mut all = file.as_deref().map(read).transpose()?.unwrap_or_default();
-        let given: Properties = self.properties.iter().cloned().collect();
-        if let Some(key) = given.keys().find(|key| !client_properties::is_supported(key)) {
-            bail!("-X {key}: this command does not support that property; see its --help");
-        }
-        client_properties::merge(&mut all, &given);
+        let file = config_file(self.client.command_config.clone());
+        let given: Properties = self.client.properties.iter().cloned().collect();
+        let mut all = self.client.merged(self.names_brokers())?;
         all.retain(|key, value| !value.is_empty() || key != PROTOCOL);
-        let variable = std::env::var_os(BROKER_VARIABLE).filter(|text| !text.is_empty());
-        let Bootstrap { brokers, protocol } = match (&self.broker, variable) {
+        let Bootstrap { brokers, protocol } = match (&self.broker, variable(BROKER_VARIABLE)) {
             (Some(bootstrap), _) => bootstrap.clone(),
             (None, Some(text)) if client_properties::brokers(&given).is_none() => {
-                text.to_string_lossy().parse().context(BROKER_VARIABLE)?
+                if self.client.profile.is_some() {
+                    let text = crate::output::visible(&text);
+                    eprintln!("sordini: warning: {BROKER_VARIABLE}={text} overrides the profile");
+                }
+                text.parse().context(BROKER_VARIABLE)?
             }
             (None, _) => client_properties::brokers(&all).unwrap_or(BROKER).parse()?,
         };
@@ -138,10 +162,55 @@ impl BrokerArg {
         }
         let security = Security::from_properties(&all).with_context(|| match &file {
             Some(file) if given.is_empty() => format!("in {}", file.display()),
-            _ => "in the client properties (-X, --command-config)".into(),
+            _ => "in the client properties (-X, --command-config, --profile)".into(),
         })?;
         Ok((brokers, security))
     }
+}
+
+impl ClientArgs {
+    /// How long to retry.
+    pub fn timeout(&self) -> Duration {
+        Duration::from_secs(self.timeout.unwrap_or(30).into())
+    }
+
+    /// The value of a `-X` property.
+    pub fn given(&self, key: &str) -> Option<String> {
+        self.properties.iter().rfind(|(name, _)| name == key).map(|(_, value)| value.clone())
+    }
+
+    /// The properties of the profile, the file and the command line. The default profile is left
+    /// out if anything else names a server, which must not get its credentials.
+    pub fn merged(&self, is_server_named: bool) -> Result<Properties> {
+        let file = config_file(self.command_config.clone());
+        let given: Properties = self.properties.iter().cloned().collect();
+        if let Some(key) = given.keys().find(|key| !is_supported(key)) {
+            bail!("-X {key}: this command does not support that property; see its --help");
+        }
+        let is_named = is_server_named
+            || file.is_some()
+            || client_properties::brokers(&given).is_some()
+            || given.contains_key(registry::URL);
+        let name = self.profile.clone().or_else(|| variable(PROFILE_VARIABLE));
+        let name = name.or_else(|| profile::default_name().filter(|_| !is_named));
+        let mut all = name.as_deref().map(profile::load).transpose()?.unwrap_or_default();
+        if let Some(file) = file {
+            client_properties::merge(&mut all, &read(&file)?);
+        }
+        client_properties::merge(&mut all, &given);
+        Ok(all)
+    }
+}
+
+/// Whether the commands obey a client property.
+pub fn is_supported(key: &str) -> bool {
+    client_properties::is_supported(key) || registry::is_supported(key)
+}
+
+/// An environment variable, unless it is empty.
+pub fn variable(name: &str) -> Option<String> {
+    let value = std::env::var_os(name).filter(|value| !value.is_empty());
+    value.map(|value| value.to_string_lossy().into_owned())
 }
 
 /// The security settings in `file`, or in the file that the environment names.
@@ -156,7 +225,7 @@ fn config_file(given: Option<PathBuf>) -> Option<PathBuf> {
 
 /// Reads a client's file. It may have any application's keys, so only the security settings that
 /// have no effect get a warning.
-fn read(file: &Path) -> Result<Properties> {
+pub fn read(file: &Path) -> Result<Properties> {
     static WARNED: Once = Once::new();
     let all = client_properties::read(file)?;
     let is_security = |key: &str| key.split('.').any(|word| word == "ssl" || word == "sasl");

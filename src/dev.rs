@@ -2,7 +2,7 @@
 
 use crate::serve::http::{self, HttpServer};
 use crate::serve::{logs, notify_systemd};
-use crate::topic::pair;
+use crate::units::setting;
 use anyhow::{Result, ensure};
 use clap::Args;
 use sordini_broker::config::Overrides;
@@ -39,7 +39,7 @@ pub struct DevArgs {
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS[:POLICY]]]", value_parser = parse_topic)]
     topics: Vec<NewTopic>,
     /// Set a broker configuration key on every node; may be repeated
-    #[arg(long = "set", short, value_name = "KEY=VALUE", value_parser = pair)]
+    #[arg(long = "set", short, value_name = "KEY=VALUE", value_parser = setting)]
     set: Vec<(String, String)>,
     /// Log level: error, warn, info or debug [default: $RUST_LOG, warn]
     #[arg(long = "log", value_name = "LEVEL")]

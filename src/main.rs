@@ -8,6 +8,10 @@
 //! | [`dev`] | a whole cluster in one process |
 //! | [`test_broker`] | brokers for tests, in memory, that fail on demand |
 //! | [`topic`], [`trim`], [`group`], [`acl`], [`produce`], [`consume`] | those commands |
+//! | [`broker`], [`quota`], [`schema`], [`token`], [`transaction`], [`client_metrics`] | others |
+//! | [`definitions`] | topics, configs, ACLs and quotas, from one cluster to another |
+//! | [`profile`], [`registry`] | named connection settings; the client of a schema registry |
+//! | [`confirm`], [`units`] | asking before a deletion; durations and sizes in values |
 //! | [`mod@bench`] | loads on any broker, and the machine's limits beside them |
 //! | [`watch`] | whether a running cluster keeps what it acknowledges |
 //! | [`dump`], [`check`] | a data directory, printed and verified |
@@ -25,20 +29,23 @@
 //!
 //! A command returns an error with its whole story as context; here it is printed, and becomes the
 //! exit code: 0 done, 1 failed, 2 not understood (for `sim` also a scenario that cannot be read),
-//! 130 or 143 interrupted.
+//! 3 incomplete, 130 or 143 interrupted.
 
 mod acl;
 mod allocator;
 mod backup;
 mod bench;
+mod broker;
 mod build;
 mod check;
 mod cli;
+mod client_metrics;
 mod cluster;
 mod confirm;
 mod connect;
 mod consume;
 mod cpu;
+mod definitions;
 mod dev;
 mod dump;
 mod export;
@@ -51,14 +58,21 @@ mod missing;
 mod output;
 mod private;
 mod produce;
+mod profile;
+mod quota;
+mod registry;
+mod schema;
 mod serve;
 #[cfg(feature = "sim")]
 mod sim;
 mod store;
 #[cfg(feature = "test-broker")]
 mod test_broker;
+mod token;
 mod topic;
+mod transaction;
 mod trim;
+mod units;
 mod user;
 mod watch;
 
@@ -87,7 +101,8 @@ fn main() -> ExitCode {
             let _ = writeln!(std::io::stderr(), "sordini: {}", output::story(&error));
             // That it was interrupted is no news where the cluster lost something.
             let is_verdict = error.is::<watch::Broken>();
-            interrupt::came().filter(|_| !is_verdict).map_or(ExitCode::FAILURE, ExitCode::from)
+            let code = if error.is::<output::Incomplete>() { output::Incomplete::CODE } else { 1 };
+            interrupt::came().filter(|_| !is_verdict).unwrap_or(code).into()
         }
     }
 }

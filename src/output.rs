@@ -1,6 +1,7 @@
 //! What people see: tables, sizes, progress.
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::{HumanDuration, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
+use serde_json::Value;
 use sordini_client::{BrokerError, error_chain};
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
@@ -72,6 +73,56 @@ pub fn reader_left(error: &anyhow::Error) -> bool {
 #[error("cannot write to standard output: {0}")]
 pub struct OutputError(#[from] io::Error);
 
+/// A command has done or shown what the available part of the cluster allows.
+#[derive(Debug, thiserror::Error)]
+#[error("the result is incomplete: {}", .0.join("; "))]
+pub struct Incomplete(Vec<String>);
+
+impl Incomplete {
+    /// The exit code.
+    pub const CODE: u8 = 3;
+}
+
+/// Fails if anything is missing from a result that has been printed.
+pub fn complete(missing: Vec<String>) -> anyhow::Result<()> {
+    if missing.is_empty() { Ok(()) } else { Err(Incomplete(missing).into()) }
+}
+
+/// Prints objects as a JSON array, or some of their members as a table.
+pub fn listing(json: bool, columns: &[&str], rows: &[Value]) -> Result<(), OutputError> {
+    print(&if json { json_text(rows) } else { table_of(columns, rows) })
+}
+
+/// A table of these members of objects.
+pub fn table_of(columns: &[&str], rows: &[Value]) -> String {
+    let cells = |row: &Value| columns.iter().map(|key| cell(&row[key.replace(' ', "_")])).collect();
+    table(columns, &rows.iter().map(cells).collect::<Vec<_>>())
+}
+
+/// A JSON value in a table.
+pub fn cell(value: &Value) -> String {
+    let text = match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        Value::Array(all) => all.iter().map(cell).collect::<Vec<_>>().join(","),
+        Value::Object(all) => {
+            let pairs = all.iter().map(|(key, value)| format!("{key}={}", cell(value)));
+            pairs.collect::<Vec<_>>().join(" ")
+        }
+        other => other.to_string(),
+    };
+    if text.is_empty() { "-".to_owned() } else { text }
+}
+
+/// Prints a remark: to standard error if standard output is JSON.
+pub fn remark(json: bool, text: &str) -> anyhow::Result<()> {
+    match json {
+        true => eprint!("{text}"),
+        false => print(text)?,
+    }
+    Ok(())
+}
+
 /// Rows under headings, each column as wide as its widest cell; nothing is padded at the end of a line.
 pub fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
     let heading: Vec<String> = headings.iter().map(|h| h.to_string()).collect();
@@ -128,20 +179,23 @@ pub struct Progress {
 impl Progress {
     /// For `total` bytes of work.
     pub fn bytes(total: u64) -> Progress {
-        let style = ProgressStyle::with_template(
-            "{bar:32} {binary_bytes} of {binary_total_bytes}, {binary_bytes_per_sec}, {eta} left",
-        );
-        Progress::new(total, style.expect("the template is right"))
+        Progress::new(total, "{binary_bytes} of {binary_total_bytes}, {binary_bytes_per_sec}")
     }
 
     /// For `total` pieces of work.
     pub fn pieces(total: u64, what: &str) -> Progress {
-        let template = format!("{{bar:32}} {{human_pos}} of {{human_len}} {what}, {{eta}} left");
-        let style = ProgressStyle::with_template(&template);
-        Progress::new(total, style.expect("the template is right"))
+        Progress::new(total, &format!("{{human_pos}} of {{human_len}} {what}"))
     }
 
-    fn new(total: u64, style: ProgressStyle) -> Progress {
+    fn new(total: u64, figures: &str) -> Progress {
+        // The library estimates zero while it has no estimate.
+        let left = |state: &ProgressState, out: &mut dyn std::fmt::Write| {
+            if state.eta() >= Duration::from_secs(1) {
+                let _ = write!(out, ", {:#} left", HumanDuration(state.eta()));
+            }
+        };
+        let style = ProgressStyle::with_template(&format!("{{bar:32}} {figures}{{left}}"));
+        let style = style.expect("the template is right").with_key("left", left);
         let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::hidden());
         bar.set_style(style);
         Progress { bar, since: Instant::now(), shown: false }

@@ -1,7 +1,7 @@
 //! `sordini test`: brokers for tests, in memory, that fail on demand.
 
 use crate::serve::logs;
-use crate::topic::pair;
+use crate::units::setting;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use sordini_broker::resolve;
@@ -56,7 +56,7 @@ pub struct TestArgs {
     #[arg(long, value_name = "FILE")]
     faults: Option<PathBuf>,
     /// Set a broker configuration key; may be repeated
-    #[arg(long = "set", short, value_name = "KEY=VALUE", value_parser = pair)]
+    #[arg(long = "set", short, value_name = "KEY=VALUE", value_parser = setting)]
     set: Vec<(String, String)>,
     /// Serve one test runner: print the API's URL as JSON, start no broker, and exit when stdin
     /// closes or the parent process ends

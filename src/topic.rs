@@ -2,9 +2,11 @@
 
 use crate::cli::BrokerArg;
 use crate::cluster::resize::{self, MoveArgs};
-use crate::output::{combine_errors, count, json_text, print, story, table, visible};
+use crate::cluster::status::list as nodes;
+use crate::output::{combine_errors, complete, count, json_text, print, story, table, visible};
 use crate::trim;
-use anyhow::{Result, bail, ensure};
+use crate::units::setting;
+use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use sordini_client::admin::{self, NewTopic, add_partitions, alter_configs, describe_configs};
@@ -16,9 +18,10 @@ use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_configs::DescribeConfigsResourceResult;
 use sordini_wire::primitive::Str;
 use std::collections::BTreeMap;
+use std::io::{IsTerminal, stderr};
 
 /// Config source of a value that was set on the topic itself.
-const SOURCE_TOPIC: i8 = 1;
+pub const SOURCE_TOPIC: i8 = 1;
 
 /// The key, of our brokers only, that says what an acknowledgement promises.
 const FLUSH: &str = "flush";
@@ -57,8 +60,8 @@ pub struct CreateArgs {
     /// Replication factor [default: the broker's default.replication.factor]
     #[arg(long, short, visible_alias = "replication-factor", value_name = "N")]
     replicas: Option<i16>,
-    /// Topic config, such as retention.ms=60000; may be repeated
-    #[arg(long = "config", value_name = "KEY=VALUE", value_parser = pair)]
+    /// Topic config, such as retention.ms=7d or retention.bytes=1GiB; may be repeated
+    #[arg(long = "config", value_name = "KEY=VALUE", value_parser = setting)]
     configs: Vec<(String, String)>,
     /// Do not fail if the topic exists
     #[arg(long)]
@@ -109,8 +112,8 @@ pub struct AlterArgs {
     replicas: Option<u16>,
     #[command(flatten)]
     moves: MoveArgs,
-    /// Set a config; may be repeated
-    #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
+    /// Set a config, in which a duration or size may have a unit; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     set: Vec<(String, String)>,
     /// Reset a config to the broker's default; may be repeated
     #[arg(long, value_name = "KEY")]
@@ -140,6 +143,28 @@ pub fn pair(text: &str) -> Result<(String, String)> {
     }
 }
 
+/// A topic and some of its partitions, or all if none is given.
+pub type Selection = (String, Vec<i32>);
+
+/// `orders` or `orders:0,3`. No topic has a colon in its name.
+pub fn selection(text: &str) -> Result<Selection> {
+    let wrong = || format!("expected a topic such as orders, or orders:0,3, got {text:?}");
+    let (topic, partitions) = match text.split_once(':') {
+        None => (text, Vec::new()),
+        Some((topic, list)) => {
+            let number = |part: &str| part.trim().parse::<u16>().map(i32::from).with_context(wrong);
+            (topic, list.split(',').map(number).collect::<Result<_>>()?)
+        }
+    };
+    ensure!(!topic.is_empty(), wrong());
+    Ok((topic.to_owned(), partitions))
+}
+
+/// Whether any of the selections has a partition.
+pub fn selects(all: &[Selection], topic: &str, index: i32) -> bool {
+    all.iter().any(|(name, some)| name == topic && (some.is_empty() || some.contains(&index)))
+}
+
 /// Runs a command on topics.
 pub fn run(command: TopicCommand) -> Result<()> {
     match command {
@@ -161,28 +186,44 @@ fn create(args: CreateArgs) -> Result<()> {
         configs: args.configs.into_iter().map(|(key, value)| (key, Some(value))).collect(),
     };
     let exists = |error| error_code(error) == Some(ErrorCode::TOPIC_ALREADY_EXISTS);
-    let created = admin::create_topic(&mut cluster, &topic);
+    let created = admin::create_assigned_topic(&mut cluster, &topic, &BTreeMap::new(), false);
     if args.if_not_exists && created.as_ref().is_err_and(exists) {
         return Ok(print(&format!("topic {} already exists\n", args.name))?);
     }
-    let partitions = match created? {
-        None => String::new(),
-        Some(n) => format!(" with {}", count(n as u64, "partition")),
+    let (partitions, replicas) = created?;
+    let partitions = match partitions {
+        ..0 => String::new(),
+        n => format!(" with {}", count(n as u64, "partition")),
     };
-    Ok(print(&format!("created topic {}{partitions}\n", args.name))?)
+    print(&format!("created topic {}{partitions}\n", args.name))?;
+    if replicas == 1
+        && let Ok(nodes @ 2..) = cluster.nodes().map(BTreeMap::len)
+    {
+        let cause = if args.replicas.is_none() { " (default.replication.factor)" } else { "" };
+        eprintln!(
+            "sordini: warning: the topic has a single replica{cause} on a cluster of {nodes} \
+             nodes, so losing one loses records; `sordini topic alter {} --replicas {}` adds more",
+            args.name,
+            nodes.min(3)
+        );
+    }
+    Ok(())
 }
 
 fn list(args: ListArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     let mut topics = cluster.metadata(None, false)?.topics;
-    topics.retain(|topic| args.all || !topic.is_internal);
+    let hidden = topics.extract_if(.., |topic| topic.is_internal && !args.all).count();
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     if args.json {
         let topics: Vec<_> = topics
             .iter()
             .map(|t| {
                 let name = t.name.as_deref().unwrap_or_default();
-                json!({ "name": name, "id": t.topic_id.to_string(),
+                let replicas = t.partitions.first().map_or(0, |p| p.replica_nodes.len());
+                let offline = t.partitions.iter().filter(|p| p.leader_id < 0).count();
+                json!({ "name": name, "id": t.topic_id.to_string(), "replicas": replicas,
+                        "offline_partitions": offline,
                         "partitions": t.partitions.len(), "internal": t.is_internal })
             })
             .collect();
@@ -200,14 +241,20 @@ fn list(args: ListArgs) -> Result<()> {
             vec![name, t.partitions.len().to_string(), replicas.to_string()]
         })
         .collect();
-    Ok(print(&table(&["topic", "partitions", "replicas"], &rows))?)
+    print(&table(&["topic", "partitions", "replicas"], &rows))?;
+    if hidden > 0 && stderr().is_terminal() {
+        eprintln!("--all also lists {}", count(hidden as u64, "internal topic"));
+    }
+    Ok(())
 }
 
 fn describe(args: DescribeArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
-    let topic = cluster.topic(&args.name, false, args.broker.timeout())?;
-    let indexes: Vec<i32> = topic.partitions.iter().map(|p| p.index).collect();
-    let places = offsets::resolve(&mut cluster, &topic, &indexes, Start::Beginning)?;
+    let wait = args.broker.timeout();
+    let (topic, places) =
+        offsets::resolve_available(&mut cluster, &args.name, &[], Start::Beginning, wait)?;
+    let (places, missing) = (places.found, places.missing);
+    let indexes: Vec<i32> = places.keys().copied().collect();
     let value = |c: &DescribeConfigsResourceResult| match (c.is_sensitive, &c.value) {
         (true, _) => "(hidden)".to_owned(),
         (false, value) => value.as_deref().unwrap_or_default().to_owned(),
@@ -224,8 +271,8 @@ fn describe(args: DescribeArgs) -> Result<()> {
             .map(|p| {
                 let mut row = json!({ "partition": p.index, "leader": p.leader, "epoch": p.leader_epoch,
                         "replicas": p.replicas, "in_sync": p.in_sync,
-                        "first_offset": places[&p.index].first,
-                        "next_offset": places[&p.index].end });
+                        "first_offset": places.get(&p.index).map(|at| at.first),
+                        "next_offset": places.get(&p.index).map(|at| at.end) });
                 if let Some((local, tiered)) = tiers.get(&p.index) {
                     row["first_local_offset"] = json!(local);
                     row["last_tiered_offset"] = json!(tiered);
@@ -237,21 +284,21 @@ fn describe(args: DescribeArgs) -> Result<()> {
             configs.iter().map(|c| (c.name.to_string(), json!(value(c)))).collect();
         let all = json!({ "name": args.name, "id": topic.id.to_string(),
                           "flush": flush, "partitions": partitions, "configs": configs });
-        return Ok(print(&json_text(all))?);
+        print(&json_text(all))?;
+        return complete(missing);
     }
-    let nodes = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
     let rows: Vec<Vec<String>> = topic
         .partitions
         .iter()
         .map(|p| {
             vec![
                 p.index.to_string(),
-                p.leader.to_string(),
+                if p.leader < 0 { "-".into() } else { p.leader.to_string() },
                 p.leader_epoch.to_string(),
                 nodes(&p.replicas),
                 nodes(&p.in_sync),
-                places[&p.index].first.to_string(),
-                places[&p.index].end.to_string(),
+                places.get(&p.index).map_or("-".into(), |at| at.first.to_string()),
+                places.get(&p.index).map_or("-".into(), |at| at.end.to_string()),
             ]
         })
         .collect();
@@ -277,7 +324,8 @@ fn describe(args: DescribeArgs) -> Result<()> {
         let headings = ["partition", "first local offset", "last tiered offset"];
         text += &table(&headings, &rows.collect::<Vec<_>>());
     }
-    Ok(print(&text)?)
+    print(&text)?;
+    complete(missing)
 }
 
 /// The first local and the last tiered offset of each partition. A failure is only reported,
@@ -332,12 +380,13 @@ fn alter(args: AlterArgs) -> Result<()> {
         !only_replicas || args.replicas.is_some(),
         "nothing to alter; pass --partitions N, --replicas N, --set KEY=VALUE or --unset KEY"
     );
-    let MoveArgs { dry_run, throttle, no_wait } = args.moves;
+    let MoveArgs { dry_run, throttle, no_wait, json } = args.moves;
     ensure!(
         args.replicas.is_some() || !(no_wait || throttle.is_some()),
         "--throttle and --no-wait apply to --replicas only"
     );
     ensure!(only_replicas || !dry_run, "--dry-run applies to --replicas alone");
+    ensure!(only_replicas || !json, "--json applies to --replicas alone");
     let mut cluster = args.broker.connect()?;
     // Two requests: what may refuse the second is asked before the first, so that a refusal changes nothing.
     if let Some(partitions) = args.partitions.filter(|_| changes > 0) {
@@ -381,7 +430,7 @@ fn is_missing(error: &anyhow::Error) -> bool {
 const CREATE_EXAMPLES: &str = "\
 Examples:
   sordini topic create orders
-  sordini topic create orders --partitions 12 --config retention.ms=604800000 --config max.message.bytes=2000000
+  sordini topic create orders --partitions 12 --config retention.ms=7d --config max.message.bytes=2MiB
   sordini topic create orders --if-not-exists --broker broker1.example:9092";
 
 const LIST_EXAMPLES: &str = "\
@@ -397,7 +446,7 @@ const DESCRIBE_EXAMPLES: &str = "Examples:
 const ALTER_EXAMPLES: &str = "Examples:
   sordini topic alter orders --partitions 24               existing records are not moved
   sordini topic alter orders --replicas 3 --throttle 50M
-  sordini topic alter orders --set retention.ms=3600000 --set flush=relaxed
+  sordini topic alter orders --set retention.ms=1h --set flush=relaxed
   sordini topic alter orders --unset retention.ms";
 
 const DELETE_EXAMPLES: &str = "\
@@ -415,6 +464,16 @@ mod tests {
         assert_eq!(pair("a=").unwrap(), ("a".into(), String::new()));
         for wrong in ["a", "=b", ""] {
             assert!(pair(wrong).is_err(), "{wrong:?}");
+        }
+    }
+
+    #[test]
+    fn a_topic_may_be_named_with_partitions() {
+        assert_eq!(selection("orders").unwrap(), ("orders".into(), vec![]));
+        assert_eq!(selection("orders:0,3").unwrap(), ("orders".into(), vec![0, 3]));
+        for wrong in ["", ":1", "orders:", "orders:a", "orders:-1"] {
+            let error = selection(wrong).unwrap_err().to_string();
+            assert!(error.starts_with("expected a topic such as"), "{wrong:?}: {error}");
         }
     }
 }

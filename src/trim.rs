@@ -1,9 +1,10 @@
 //! `sordini topic trim`: deletes the oldest records of a topic.
 
 use crate::cli::BrokerArg;
-use crate::output::{combine_errors, count, print, table};
+use crate::output::{combine_errors, complete, count, listing, remark};
 use anyhow::{Result, ensure};
 use clap::Args;
+use serde_json::json;
 use sordini_client::admin;
 use sordini_client::offsets::{self, OffsetRange, Start};
 
@@ -22,6 +23,9 @@ pub struct TrimArgs {
     /// Delete the records; without this option the command only previews the change
     #[arg(long)]
     execute: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     broker: BrokerArg,
 }
@@ -29,9 +33,10 @@ pub struct TrimArgs {
 /// Runs the command.
 pub fn run(args: &TrimArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
-    let topic = cluster.topic(&args.name, false, args.broker.timeout())?;
-    let indexes = topic.select_partitions(&args.partition)?;
-    let ranges = offsets::resolve(&mut cluster, &topic, &indexes, args.before)?;
+    let (wanted, wait) = (&args.partition, args.broker.timeout());
+    let (topic, ranges) =
+        offsets::resolve_available(&mut cluster, &args.name, wanted, args.before, wait)?;
+    let (ranges, missing) = (ranges.found, ranges.missing);
     for (index, OffsetRange { end, start, .. }) in &ranges {
         ensure!(
             start <= end,
@@ -53,18 +58,20 @@ pub fn run(args: &TrimArgs) -> Result<()> {
             }
         }
         total += (start - first) as u64;
-        rows.push([index.into(), first, start, end].map(|n| n.to_string()).to_vec());
+        rows.push(json!({ "partition": index, "old_start_offset": first,
+                          "new_start_offset": start, "end_offset": end }));
     }
     let headings = ["partition", "old start offset", "new start offset", "end offset"];
-    if !rows.is_empty() {
+    if args.json || !rows.is_empty() {
         let total = count(total, "offset");
         let outcome = match args.execute {
             true => format!("trimmed {total} from {}", topic.name),
             false => format!("nothing was changed; add --execute to trim {total}"),
         };
-        print(&format!("{}\n{outcome}\n", table(&headings, &rows)))?;
+        listing(args.json, &headings, &rows)?;
+        remark(args.json, &format!("\n{outcome}\n"))?;
     }
-    combine_errors(errors)
+    combine_errors(errors).and(complete(missing))
 }
 
 /// Follows the options in `--help`.

@@ -1,6 +1,9 @@
 //! The commands as people use them, against a broker in a process of its own.
 
+mod damaged;
+mod examples;
 mod failover;
+mod operating;
 
 use crate::broker::Broker;
 use crate::ports::reserve;

@@ -16,6 +16,8 @@ pub struct SecuredCluster {
     layout: Layout,
     /// The build that nodes are started with.
     pub program: PathBuf,
+    /// Whether nodes start with the administrator's login, which their HTTP services need.
+    pub has_login: bool,
     common: Vec<String>,
     client_config: String,
     dir: tempfile::TempDir,
@@ -43,7 +45,8 @@ impl SecuredCluster {
         }
         let client_config = write_config(dir.path(), "client.properties", 3);
         let (nodes, layout) = ([None, None, None], Layout::new(3));
-        let mut cluster = SecuredCluster { nodes, layout, program, common, client_config, dir };
+        let mut cluster =
+            SecuredCluster { nodes, layout, program, has_login: false, common, client_config, dir };
         cluster.start_all(more);
         cluster
     }
@@ -61,7 +64,9 @@ impl SecuredCluster {
     fn spawn(&self, id: usize, more: &[String]) -> Broker {
         let args = Vec::from_iter(self.common.iter().chain(more).map(String::as_str));
         let data = self.dir().join(id.to_string());
-        self.layout.start_by(Command::new(&self.program), id, &data, &args)
+        let mut command = Command::new(&self.program);
+        command.envs(self.has_login.then_some(("SORDINI_COMMAND_CONFIG", &self.client_config)));
+        self.layout.start_by(command, id, &data, &args)
     }
 
     /// Stops a node in order, if it runs.

@@ -53,6 +53,8 @@ pub mod users;
 pub use builder::Builder;
 pub use certificates::Certificates;
 pub use handle::Broker;
+#[doc(hidden)]
+pub use jwks::tls::TlsConnector;
 pub use local_cluster::LocalCluster;
 pub use monitor::Monitor;
 pub use server::{Bound, Server};

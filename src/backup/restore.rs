@@ -2,7 +2,7 @@
 
 use super::{System, store};
 use crate::import::{TargetArgs, list, show};
-use crate::output::{count, print, size};
+use crate::output::{count, json_text, print, size};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use sordini_backup::restore::{Access, Plan, Point};
@@ -46,6 +46,9 @@ pub struct RestoreArgs {
     /// Verify the source, run the checks, and show what would be lost. Nothing is written
     #[arg(long)]
     dry_run: bool,
+    /// With --dry-run, print JSON
+    #[arg(long, requires = "dry_run")]
+    json: bool,
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -97,6 +100,12 @@ pub fn run(args: &RestoreArgs) -> Result<()> {
 }
 
 fn preview(plan: &Plan, args: &RestoreArgs, access: Access) -> Result<()> {
+    if args.json {
+        return Ok(print(&json_text(serde_json::json!({
+            "topics": plan.topics(), "partitions": plan.partitions(), "bytes": plan.bytes(),
+            "notes": plan.notes(), "takes_over": access != Access::ReadOnly,
+        })))?);
+    }
     let notes = match plan.notes() {
         [] => "No record would be left out.\n".into(),
         notes => format!("Left out or changed:\n{}", list(notes)),

@@ -4,7 +4,7 @@ use crate::cli::BrokerArg;
 use crate::output::{json_text, print, table};
 use anyhow::{Result, anyhow};
 use clap::Args;
-use serde_json::json;
+use serde_json::{Value, json};
 use sordini_client::{Cluster, RETRY_BACKOFF, check_code, is_disconnected, is_retriable};
 use sordini_core::metadata::FeatureLevel;
 use sordini_wire::message::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
@@ -32,7 +32,7 @@ pub struct FeaturesArgs {
     #[arg(long, requires = "upgrade")]
     dry_run: bool,
     /// Print JSON
-    #[arg(long, conflicts_with = "upgrade")]
+    #[arg(long)]
     json: bool,
     #[command(flatten)]
     broker: BrokerArg,
@@ -46,6 +46,14 @@ struct Levels {
 }
 
 impl Levels {
+    fn to_json(&self) -> Value {
+        let nodes = self.nodes.iter().map(|(id, range)| {
+            let (min, max) = range.unzip();
+            json!({ "id": id, "min_level": min, "max_level": max })
+        });
+        json!({ "level": self.current, "nodes": Vec::from_iter(nodes) })
+    }
+
     fn highest(&self) -> i16 {
         self.nodes.values().flatten().map(|(_, max)| *max).fold(self.current, i16::max)
     }
@@ -68,16 +76,33 @@ fn attempt(args: &FeaturesArgs) -> Result<String> {
     let mut cluster = args.broker.connect()?;
     let levels = collect(&mut cluster)?;
     match args.upgrade {
-        Some(level) => upgrade(&mut cluster, &levels, level.unwrap_or(levels.highest()), args),
-        None if args.json => {
-            let nodes = levels.nodes.iter().map(|(id, range)| {
-                let (min, max) = range.unzip();
-                json!({ "id": id, "min_level": min, "max_level": max })
-            });
-            let nodes: Vec<_> = nodes.collect();
-            Ok(json_text(json!({ "level": levels.current, "nodes": nodes })))
+        Some(level) => {
+            let level = level.unwrap_or(levels.highest());
+            let text = upgrade(&mut cluster, &levels, level, args)?;
+            let shown = json!({ "from": levels.current, "to": level, "dry_run": args.dry_run });
+            Ok(if args.json { json_text(shown) } else { text })
         }
+        None if args.json => Ok(json_text(levels.to_json())),
         None => Ok(describe(&levels)),
+    }
+}
+
+/// The result of `--json`.
+pub fn as_json(cluster: &mut Cluster) -> Result<Value> {
+    Ok(collect(cluster)?.to_json())
+}
+
+/// Whether the bootstrap broker is Sordini, in a release with feature levels.
+pub fn is_sordini(cluster: &mut Cluster) -> Result<bool> {
+    let features = cluster.call(&versions_request())?.supported_features;
+    Ok(features.iter().any(|feature| &*feature.name == FeatureLevel::NAME))
+}
+
+fn versions_request() -> ApiVersionsRequest {
+    ApiVersionsRequest {
+        client_software_name: "sordini".into(),
+        client_software_version: "1".into(),
+        ..Default::default()
     }
 }
 
@@ -86,11 +111,7 @@ fn collect(cluster: &mut Cluster) -> Result<Levels> {
     let described = cluster.call(&request)?;
     let what = || "describe the cluster".to_owned();
     check_code(described.error_code, described.error_message.as_deref(), what)?;
-    let request = ApiVersionsRequest {
-        client_software_name: "sordini".into(),
-        client_software_version: "1".into(),
-        ..Default::default()
-    };
+    let request = versions_request();
     let current = finalized(&cluster.call(&request)?);
     let mut levels = Levels { current, nodes: BTreeMap::new() };
     for broker in described.brokers {
@@ -132,7 +153,7 @@ fn describe(levels: &Levels) -> String {
         ),
         true => format!("\nLevel {highest} needs a release that supports it on every node.\n"),
     };
-    format!("feature level {current}\n\n{}{advice}", table(&["NODE", "SUPPORTS"], &rows))
+    format!("feature level {current}\n\n{}{advice}", table(&["node", "supports"], &rows))
 }
 
 fn upgrade(cluster: &mut Cluster, of: &Levels, level: i16, args: &FeaturesArgs) -> Result<String> {

@@ -1,11 +1,14 @@
 //! `sordini cluster`: a cluster's status, and the commands that operate it.
 
 mod check;
-mod features;
+pub mod diagnostics;
+mod elect;
+pub mod features;
 mod producer_ids;
+pub mod reassign;
 mod recover;
 pub mod resize;
-mod status;
+pub mod status;
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
@@ -25,6 +28,9 @@ enum ClusterCommand {
     /// Check that the cluster is healthy, or that a node can be stopped; exit code 1 if not
     #[command(after_help = check::EXAMPLES)]
     Check(check::CheckArgs),
+    /// Give partitions back to their preferred leaders
+    #[command(after_help = elect::EXAMPLES)]
+    Elect(elect::ElectArgs),
     /// Continue partitions that have lost their majority, by unclean leader elections
     #[command(after_help = recover::EXAMPLES)]
     Recover(recover::RecoverArgs),
@@ -50,6 +56,7 @@ pub fn run(args: &ClusterArgs) -> Result<()> {
     match &args.command {
         None => status::run(&args.status),
         Some(ClusterCommand::Check(args)) => check::run(args),
+        Some(ClusterCommand::Elect(args)) => elect::run(args),
         Some(ClusterCommand::Recover(args)) => recover::run(args),
         Some(ClusterCommand::Features(args)) => features::run(args),
         Some(ClusterCommand::Rebalance(args)) => resize::rebalance(args),

@@ -1,9 +1,10 @@
 //! `sordini cluster recover`: unclean elections for partitions that have lost their majority.
 
 use crate::cli::BrokerArg;
-use crate::output::{Progress, count, print, size, story, table, visible};
+use crate::output::{Progress, count, json_text, print, remark, size, story, table, visible};
 use anyhow::{Result, bail, ensure};
 use clap::Args;
+use serde_json::{Value, json};
 use sordini_client::group_offsets::Offsets;
 use sordini_client::{Cluster, RETRY_BACKOFF, check_code, group_offsets};
 use sordini_wire::error::ErrorCode;
@@ -22,7 +23,7 @@ use std::time::{Duration, Instant};
 const UNCLEAN: i8 = 1;
 /// How long a node repeats the request to the controller, and a little more.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
-/// A node that has just died is listed for 9 s, and fails the list of groups meanwhile.
+/// A node that has just died is listed for 9 s.
 const GROUPS_TIMEOUT: Duration = Duration::from_secs(10);
 /// An election skips twice as many leader epochs, so this far back lies between the two histories.
 const SKIPPED_EPOCHS: i32 = 512;
@@ -50,13 +51,16 @@ pub struct RecoverArgs {
     /// Hold the elections; without it they are only shown
     #[arg(long)]
     execute: bool,
+    /// Print the partitions as JSON, after an election with the offsets at which they continue
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     broker: BrokerArg,
 }
 
 type Partitions = BTreeMap<(Str, i32), MetadataResponsePartition>;
-/// Descriptions of each partition's running replicas.
-type Copies = BTreeMap<(Str, i32), Vec<String>>;
+/// The node and the size of each partition's running replicas.
+type Copies = BTreeMap<(Str, i32), Vec<(i32, u64)>>;
 /// The log end offset of each partition.
 type Ends = BTreeMap<(Str, i32), i64>;
 
@@ -65,17 +69,38 @@ pub fn run(args: &RecoverArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     let mut offline = selected(&mut cluster, args)?;
     offline.retain(|_, partition| partition.leader_id < 0);
-    if offline.is_empty() {
-        return Ok(print("every partition has a leader; there is nothing to recover\n")?);
+    let (copies, mut ends) = (copies(&mut cluster, &offline)?, Ends::new());
+    let done = recover(&mut cluster, args, (&offline, &copies), &mut ends);
+    if args.json {
+        let row = |(place, partition): (&(Str, i32), &MetadataResponsePartition)| {
+            let running = copies.get(place).into_iter().flatten();
+            let running = running.map(|(node, bytes)| json!({ "node": node, "bytes": bytes }));
+            json!({ "topic": &*place.0, "partition": place.1, "down": partition.offline_replicas,
+                    "running_copies": Vec::from_iter(running), "continues_at": ends.get(place) })
+        };
+        print(&json_text(Value::from_iter(offline.iter().map(row))))?;
     }
-    print(&plan(&offline, &copies(&mut cluster, &offline)?))?;
+    done
+}
+
+fn recover(
+    cluster: &mut Cluster,
+    args: &RecoverArgs,
+    (offline, copies): (&Partitions, &Copies),
+    ends: &mut Ends,
+) -> Result<()> {
+    let say = |text: &str| remark(args.json, text);
+    if offline.is_empty() {
+        return say("every partition has a leader; there is nothing to recover\n");
+    }
+    say(&plan(offline, copies))?;
     let down: BTreeSet<i32> = offline.values().flat_map(|p| p.offline_replicas.clone()).collect();
     let confirmation = match down.is_empty() {
         true => "--execute".to_owned(),
         false => format!("--stopped {} --execute", list(down.iter().copied())),
     };
     if !args.execute {
-        return Ok(print(&format!("\nnothing was changed; to proceed, add {confirmation}\n"))?);
+        return say(&format!("\nnothing was changed; to proceed, add {confirmation}\n"));
     }
     ensure!(
         down.iter().all(|node| args.stopped.contains(node)),
@@ -83,11 +108,11 @@ pub fn run(args: &RecoverArgs) -> Result<()> {
          sure that the nodes that are down are stopped, and confirm it with {confirmation}"
     );
     // Afterwards, consumers commit offsets of new records.
-    let groups = committed(&mut cluster);
-    let elected = request(&mut cluster, &offline, &args.stopped)?;
-    let ends = wait_for_leaders(&mut cluster, args, &elected)?;
-    print(&outcome(&ends, offline.len() - elected.len()))?;
-    Ok(print(&groups_ahead(&groups, &ends))?)
+    let groups = committed(cluster);
+    let elected = request(cluster, offline, &args.stopped)?;
+    *ends = wait_for_leaders(cluster, args, &elected)?;
+    say(&outcome(ends, offline.len() - elected.len()))?;
+    say(&groups_ahead(&groups, ends))
 }
 
 /// The partitions that the arguments name.
@@ -124,7 +149,7 @@ fn copies(cluster: &mut Cluster, offline: &Partitions) -> Result<Copies> {
         check_code(response.error_code, None, || format!("list the replicas of node {node}"))?;
         for topic in response.results.into_iter().flat_map(|directory| directory.topics) {
             for stored in topic.partitions.iter().filter(|stored| stored.partition_size > 0) {
-                let copy = format!("{node} ({})", size(stored.partition_size as u64));
+                let copy = (node, stored.partition_size as u64);
                 copies.entry((topic.name.clone(), stored.partition_index)).or_default().push(copy);
             }
         }
@@ -136,7 +161,11 @@ fn plan(offline: &Partitions, copies: &Copies) -> String {
     let row = |(place @ (topic, index), partition): (&(Str, i32), &MetadataResponsePartition)| {
         let (running, effect) = match copies.get(place) {
             None => ("-".to_owned(), "starts empty: all records are lost, unless tiered"),
-            Some(copies) => (copies.join(", "), "keeps the most complete of these copies"),
+            Some(copies) => {
+                let copies =
+                    copies.iter().map(|(node, bytes)| format!("{node} ({})", size(*bytes)));
+                (Vec::from_iter(copies).join(", "), "keeps the most complete of these copies")
+            }
         };
         let down = list(partition.offline_replicas.iter().copied());
         vec![format!("{topic}-{index}"), down, running, effect.to_owned()]
@@ -251,7 +280,9 @@ fn outcome(ends: &Ends, not_needed: usize) -> String {
 /// The offsets of the groups that have a coordinator. A failure must not prevent the recovery.
 fn committed(cluster: &mut Cluster) -> BTreeMap<Str, Offsets> {
     let mut read = || {
-        let names = crate::group::all(cluster, GROUPS_TIMEOUT)?.into_iter().map(|g| g.group_id);
+        let groups = crate::group::all(cluster, GROUPS_TIMEOUT)?;
+        groups.missing.iter().for_each(|why| eprintln!("warning: {}", visible(why)));
+        let names = groups.found.into_iter().map(|group| group.group_id);
         let all = group_offsets::committed(cluster, names.collect(), GROUPS_TIMEOUT)?.into_iter();
         all.map(|(group, offsets)| Ok((group, offsets?))).collect::<Result<_>>()
     };

@@ -3,15 +3,16 @@
 //! A command shows its plan and hands it to the controller. It then only watches, so it may be
 //! interrupted.
 
-mod survey;
+mod plan;
+pub mod survey;
 mod watch;
 
 use crate::cli::BrokerArg;
-use crate::output::{count, print, size, table};
-use anyhow::{Context, Result, bail, ensure};
+use crate::output::{complete, count, print, remark};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
 use sordini_client::admin::{alter_configs, describe_configs};
-use sordini_client::{Cluster, check_code};
+use sordini_client::{Cluster, ErrorCode, check_code};
 use sordini_core::config::throttle::MOVE_RATE;
 use sordini_core::metadata::members::nodes::DECOMMISSION;
 use sordini_core::metadata::placement::planner::{Role, Scope};
@@ -24,7 +25,7 @@ use sordini_wire::message::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 use std::time::Duration;
-use survey::{Move, Survey};
+use survey::{Move, Place, Survey};
 
 /// Partitions in one request, well below what a batch of the metadata log holds.
 const MOVES_PER_REQUEST: usize = 2000;
@@ -49,6 +50,9 @@ pub struct MoveArgs {
     /// Return once the controller has the plan
     #[arg(long)]
     pub no_wait: bool,
+    /// Print the plan as JSON
+    #[arg(long)]
+    pub json: bool,
 }
 
 /// `sordini cluster rebalance`
@@ -66,7 +70,7 @@ pub struct DecommissionArgs {
     /// ID of the node, which may be running or dead
     node: i32,
     /// Keep the node after all; reassignments that were planned continue
-    #[arg(long, conflicts_with_all = ["dry_run", "throttle", "no_wait"])]
+    #[arg(long, conflicts_with_all = ["dry_run", "throttle", "no_wait", "json"])]
     cancel: bool,
     #[command(flatten)]
     moves: MoveArgs,
@@ -97,11 +101,23 @@ pub fn rebalance(args: &RebalanceArgs) -> Result<()> {
         eprintln!("left out: {partitions} without a leader, or already being reassigned");
     }
     let moves = survey.plan(Scope::Rebalance);
-    if moves.is_empty() {
-        return Ok(print("nothing to move\n")?);
+    execute(&mut cluster, timeout, (&survey, &moves), &args.moves)
+}
+
+/// Shows a plan, and carries it out.
+pub fn execute(
+    cluster: &mut Cluster,
+    timeout: Duration,
+    (survey, moves): (&Survey, &[Move]),
+    args: &MoveArgs,
+) -> Result<()> {
+    if args.json || !moves.is_empty() {
+        plan::show(survey, moves, args)?;
     }
-    print(&describe(&survey, &moves, args.moves.dry_run))?;
-    carry_out(&mut cluster, timeout, &moves, &args.moves)
+    match moves.is_empty() {
+        true => remark(args.json, "nothing to move\n"),
+        false => carry_out(cluster, timeout, moves, args),
+    }
 }
 
 /// Has the controller drain a node and remove it.
@@ -157,51 +173,56 @@ pub fn decommission(args: &DecommissionArgs) -> Result<()> {
          down or are cordoned. Start, uncordon or add a node",
         count(stuck as u64, "partition")
     );
-    print(&describe(&survey, &moves, args.moves.dry_run))?;
+    plan::show(&survey, &moves, &args.moves)?;
     if args.moves.dry_run {
         return Ok(());
     }
     throttled(&mut cluster, timeout, &args.moves, |cluster| mark(cluster, SET, false))?;
     if args.moves.no_wait {
-        return Ok(print(&format!("node {id} is being decommissioned\n"))?);
+        return remark(args.moves.json, &format!("node {id} is being decommissioned\n"));
     }
-    watch::until_removed(&mut cluster, timeout, node, moves.len())?;
+    watch::until_removed(&mut cluster, timeout, node, &moves)?;
     end_throttle(&mut cluster, timeout, &args.moves)?;
-    Ok(print(&format!("node {id} has left the cluster; its data directory can be deleted\n"))?)
+    let text = format!("node {id} has left the cluster; its data directory can be deleted\n");
+    remark(args.moves.json, &text)
 }
 
-/// Gives every partition of a topic so many replicas.
+/// Gives every partition of a topic so many replicas. One without a leader cannot be copied.
 pub fn set_replicas(broker: &BrokerArg, topic: &str, replicas: u16, args: &MoveArgs) -> Result<()> {
     let (mut cluster, timeout) = (broker.connect()?, broker.timeout());
-    cluster.topic(topic, false, timeout)?;
+    let known = cluster.available_topic(topic, &[], timeout)?;
     let (mut survey, wanted) = (Survey::take(&mut cluster, timeout)?, replicas.into());
     for partition in &mut survey.partitions {
-        partition.layout.is_pinned = partition.topic != *topic;
+        partition.layout.is_pinned = partition.topic != *topic || !partition.has_leader;
         partition.layout.wanted = wanted;
     }
     let moves = survey.plan(Scope::Required);
     let own = survey.partitions.iter().filter(|partition| partition.topic == *topic);
-    let wrong = own.filter(|partition| partition.layout.replicas.len() != wanted).count();
+    let wrong = own.filter(|partition| partition.layout.replicas.len() != wanted);
+    let offline = Vec::from_iter(wrong.clone().filter(|p| !p.has_leader).map(|p| p.index));
+    let wrong = wrong.count() - offline.len();
     ensure!(
         moves.iter().filter(|one| one.to.len() == wanted).count() == wrong,
         "{wanted} replicas need as many nodes that are up and not cordoned, and there are {}. Add \
          nodes, or use --set {WANTED_REPLICAS}={wanted} to grow the topic as they join",
         survey.nodes.iter().filter(|node| node.role == Role::Open).count()
     );
-    if !moves.is_empty() {
-        print(&describe(&survey, &moves, args.dry_run))?;
+    if args.json || !moves.is_empty() {
+        plan::show(&survey, &moves, args)?;
     }
     // The controller would go on growing the topic to an older number.
     let configs = describe_configs(&mut cluster, topic, None)?;
     if !args.dry_run && configs.iter().any(|config| config.name == *WANTED_REPLICAS) {
         alter_configs(&mut cluster, topic, [(WANTED_REPLICAS, None)].into_iter())?;
     }
-    match moves.is_empty() {
-        true => {
-            Ok(print(&format!("topic {topic} already has {}\n", count(wanted as u64, "replica")))?)
-        }
-        false => carry_out(&mut cluster, timeout, &moves, args),
+    if !moves.is_empty() {
+        carry_out(&mut cluster, timeout, &moves, args)?;
+    } else if offline.is_empty() {
+        let replicas = count(wanted as u64, "replica");
+        remark(args.json, &format!("topic {topic} already has {replicas}\n"))?;
     }
+    let missing = || format!("no leader for {}", known.name_partitions(&offline));
+    complete(Vec::from_iter((!offline.is_empty()).then(missing)))
 }
 
 /// Lets a host connect to the peer ports of a cluster that uses mTLS.
@@ -223,16 +244,16 @@ fn carry_out(
         return Ok(());
     }
     throttled(cluster, timeout, args, |cluster| {
-        let mut requests = moves.chunks(MOVES_PER_REQUEST);
-        requests.try_for_each(|some| cluster.with_retries(timeout, |c| reassign(c, some)))
+        let target = |one: &Move| (one.place(), Some(one.to.iter().map(|node| node.0).collect()));
+        reassign(cluster, timeout, &Vec::from_iter(moves.iter().map(target)))
     })?;
     let partitions = count(moves.len() as u64, "partition");
     if args.no_wait {
-        return Ok(print(&format!("reassigning {partitions}\n"))?);
+        return remark(args.json, &format!("reassigning {partitions}\n"));
     }
     watch::until_moved(cluster, timeout, moves)?;
     end_throttle(cluster, timeout, args)?;
-    Ok(print(&format!("reassigned {partitions}\n"))?)
+    remark(args.json, &format!("reassigned {partitions}\n"))
 }
 
 /// Sets the throttle, if there is one, and begins the work.
@@ -257,14 +278,23 @@ fn end_throttle(cluster: &mut Cluster, timeout: Duration, args: &MoveArgs) -> Re
     })
 }
 
-fn reassign(cluster: &mut Cluster, moves: &[Move]) -> Result<()> {
-    let partition = |one: &Move| ReassignablePartition {
-        partition_index: one.index,
-        replicas: Some(one.to.iter().map(|node| node.0).collect()),
+/// A partition and its new replicas; none cancels its reassignment.
+pub type Target = (Place, Option<Vec<i32>>);
+
+/// Hands targets to the controller.
+pub fn reassign(cluster: &mut Cluster, timeout: Duration, targets: &[Target]) -> Result<()> {
+    let mut requests = targets.chunks(MOVES_PER_REQUEST);
+    requests.try_for_each(|some| cluster.with_retries(timeout, |c| reassign_once(c, some)))
+}
+
+fn reassign_once(cluster: &mut Cluster, targets: &[Target]) -> Result<()> {
+    let partition = |((_, index), replicas): &Target| ReassignablePartition {
+        partition_index: *index,
+        replicas: replicas.clone(),
         ..Default::default()
     };
-    let topics = moves.chunk_by(|a, b| a.topic == b.topic).map(|all| ReassignableTopic {
-        name: all[0].topic.clone(),
+    let topics = targets.chunk_by(|a, b| a.0.0 == b.0.0).map(|all| ReassignableTopic {
+        name: all[0].0.0.clone(),
         partitions: all.iter().map(partition).collect(),
         ..Default::default()
     });
@@ -273,7 +303,9 @@ fn reassign(cluster: &mut Cluster, moves: &[Move]) -> Result<()> {
     let response = cluster.call_controller(&request)?;
     check_code(response.error_code, response.error_message.as_deref(), || "reassign".into())?;
     for topic in &response.responses {
-        for done in &topic.partitions {
+        // One that has just ended needs no cancellation.
+        let ended = ErrorCode::NO_REASSIGNMENT_IN_PROGRESS.0;
+        for done in topic.partitions.iter().filter(|done| done.error_code != ended) {
             let what = || format!("reassign {}-{}", topic.name, done.partition_index);
             check_code(done.error_code, done.error_message.as_deref(), what)?;
         }
@@ -308,63 +340,10 @@ fn alter_broker(
     Ok(())
 }
 
-/// The partitions that move, and what each node has before and after.
-fn describe(survey: &Survey, moves: &[Move], is_whole: bool) -> String {
-    let list =
-        |nodes: &[NodeId]| nodes.iter().map(|n| n.0.to_string()).collect::<Vec<_>>().join(",");
-    let row = |one: &Move| {
-        let name = format!("{}-{}", one.topic, one.index);
-        vec![name, list(&one.from), list(&one.to), size(one.bytes_to_copy())]
-    };
-    let shown = if is_whole { moves.len() } else { SHOWN_MAX };
-    let rows: Vec<Vec<String>> = moves.iter().take(shown).map(row).collect();
-    let mut text = String::new();
-    if !moves.is_empty() {
-        text += &table(&["partition", "from", "to", "to copy"], &rows);
-        if moves.len() > shown {
-            text += &format!("and {} more, which --dry-run lists\n", moves.len() - shown);
-        }
-        text += "\n";
-    }
-    let change = |has: &dyn Fn(&[NodeId]) -> bool| {
-        let before = survey.partitions.iter().filter(|p| has(&p.layout.replicas)).count();
-        let gained = moves.iter().filter(|one| has(&one.to)).count();
-        format!(
-            "{before} -> {}",
-            before + gained - moves.iter().filter(|one| has(&one.from)).count()
-        )
-    };
-    let rows = survey.nodes.iter().map(|node| {
-        let state = match node.role {
-            Role::Open => "up",
-            Role::Cordoned => "cordoned",
-            Role::Down => "down",
-            Role::Leaving => "leaving",
-        };
-        let (id, rack) = (node.id.0.to_string(), node.rack.as_deref().unwrap_or("-"));
-        let replicas = change(&|replicas| replicas.contains(&node.id));
-        vec![id, rack.into(), state.into(), replicas, change(&|replicas| replicas[0] == node.id)]
-    });
-    let headings = ["node", "rack", "state", "replicas", "preferred leader of"];
-    text += &table(&headings, &rows.collect::<Vec<_>>());
-    let bytes = size(moves.iter().map(Move::bytes_to_copy).sum());
-    text + &format!("\n{} to reassign, {bytes} to copy\n", count(moves.len() as u64, "partition"))
-}
-
-/// Bytes per second, with an optional binary suffix K, M or G.
+/// Bytes per second, with an optional unit.
 fn rate(text: &str) -> Result<u64> {
-    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let unit = match text[digits.len()..].to_uppercase().trim_end_matches("IB") {
-        "" => 1,
-        "K" => 1 << 10,
-        "M" => 1 << 20,
-        "G" => 1 << 30,
-        _ => 0,
-    };
-    match digits.parse::<i64>().ok().and_then(|number| number.checked_mul(unit)) {
-        Some(rate @ 1..) => Ok(rate as u64),
-        _ => bail!("expected bytes per second above 0, such as 500000, 800K or 50M"),
-    }
+    let rate = crate::units::bytes(text).filter(|rate| *rate > 0);
+    Ok(rate.context("expected bytes per second above 0, such as 500000, 800K or 50M")? as u64)
 }
 
 fn host(text: &str) -> Result<String> {
@@ -400,7 +379,7 @@ mod tests {
     fn a_rate_has_an_optional_binary_suffix() {
         let rates = ["500", "2k", "50M", "1GiB"].map(|text| rate(text).unwrap());
         assert_eq!(rates, [500, 2 << 10, 50 << 20, 1 << 30]);
-        for wrong in ["", "0", "-1", "M", "1.5M", "5T", "99999999999G"] {
+        for wrong in ["", "0", "-1", "M", "1.5M", "5X", "99999999999G"] {
             assert!(rate(wrong).is_err(), "{wrong}");
         }
     }

@@ -7,6 +7,7 @@ use crate::output::{count, json_text, print, table, visible};
 use anyhow::Result;
 use clap::Args;
 use serde_json::{Value, json};
+use sordini_core::metadata::is_internal;
 use survey::{Configs, Node, Partition, Survey};
 
 /// How many partitions the text names; JSON has all.
@@ -58,11 +59,14 @@ fn number_in(survey: &Survey, (.., is): State) -> usize {
     survey.partitions.iter().filter(|partition| is(partition)).count()
 }
 
-fn as_json(survey: &Survey) -> Value {
+/// The result of `--json`.
+pub fn as_json(survey: &Survey) -> Value {
     let node = |(id, node): (&i32, &Node)| {
         let [leads, replicas, behind] = load(survey, *id);
         json!({ "id": id, "address": node.address, "rack": node.rack, "leads": leads,
                 "replicas": replicas, "behind": behind, "metadata": node.role,
+                "state": if node.address.is_some() { "up" } else { "down" },
+                "last_address": node.last_address,
                 "metadata_lag": node.lag, "impairment": node.impairment })
     };
     let partition = |(state, of): (usize, &Partition)| {
@@ -94,11 +98,19 @@ fn text(survey: &Survey) -> String {
         ];
         row.extend(load(survey, *id).map(|number| number.to_string()));
         row.push(node.role.to_owned());
-        row.push(node.lag.map_or_else(|| "-".to_owned(), |lag| lag.to_string()));
+        let lag = node.lag.filter(|_| node.address.is_some());
+        row.push(lag.map_or_else(|| "-".to_owned(), |lag| lag.to_string()));
+        row.push(match (&node.address, &node.last_address, node.impairment) {
+            (None, Some(last), _) => format!("down, last at {last}"),
+            (None, None, _) => "down".to_owned(),
+            (Some(_), _, Some(_)) => "impaired".to_owned(),
+            (Some(_), _, None) => "up".to_owned(),
+        });
         row
     };
     let rows: Vec<Vec<String>> = survey.nodes.iter().map(row).collect();
-    let headings = ["node", "address", "rack", "leads", "replicas", "behind", "metadata", "lag"];
+    let headings =
+        ["node", "address", "rack", "leads", "replicas", "behind", "metadata", "lag", "state"];
     let sections = [
         format!("cluster {}\n", visible(&survey.cluster_id)),
         table(&headings, &rows),
@@ -127,6 +139,7 @@ fn summary(survey: &Survey) -> String {
     lines.concat()
 }
 
+/// A topic's partitions in one state share a row if it is internal, or if the rows are too many.
 fn partitions(survey: &Survey) -> String {
     let all = affected(survey);
     let row = |(state, partition): &(usize, &Partition)| {
@@ -138,9 +151,19 @@ fn partitions(survey: &Survey) -> String {
             STATES[*state].1.to_owned(),
         ]
     };
-    let rows: Vec<Vec<String>> = all.iter().take(NAMED_MAX).map(row).collect();
-    let text = table(&["partition", "leader", "replicas", "isr", "state"], &rows);
-    match all.len() {
+    let is_crowded = all.iter().filter(|(_, one)| !is_internal(&one.topic)).count() > NAMED_MAX;
+    let topics = all.chunk_by(|a, b| (a.0, &a.1.topic) == (b.0, &b.1.topic));
+    let rows = topics.flat_map(|same| match same {
+        [(state, first), _, ..] if is_crowded || is_internal(&first.topic) => {
+            let name = format!("{} ({} partitions)", first.topic, same.len());
+            vec![[name.as_str(), "*", "*", "*", STATES[*state].1].map(str::to_owned).to_vec()]
+        }
+        _ => same.iter().map(&row).collect(),
+    });
+    let rows: Vec<Vec<String>> = rows.collect();
+    let shown = &rows[..rows.len().min(NAMED_MAX)];
+    let text = table(&["partition", "leader", "replicas", "isr", "state"], shown);
+    match rows.len() {
         0 => String::new(),
         1..=NAMED_MAX => text,
         more => format!("{text}and {} more; --json lists all\n", more - NAMED_MAX),

@@ -5,14 +5,14 @@
 //! they ended as it began.
 
 use super::writer::Writer;
-use super::{ConsumeArgs, Printer, ends, resolve};
+use super::{ConsumeArgs, Printer, check_coordinator, ends};
 use crate::interrupt;
 use crate::output::{OutputError, story};
 use anyhow::{Result, ensure};
 use sordini_client::consumer::{GroupMember, MemberState};
 use sordini_client::group_offsets::committed;
 use sordini_client::is_disconnected;
-use sordini_client::offsets::{OffsetRange, Start};
+use sordini_client::offsets::{OffsetRange, Start, resolve_available};
 use sordini_client::{BrokerError, Cluster, RETRY_BACKOFF, TopicPartition};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::primitive::Str;
@@ -55,10 +55,16 @@ pub fn check(args: &ConsumeArgs) -> Result<()> {
 }
 
 /// Reads as a member of a group.
-pub fn run(args: &ConsumeArgs, name: &str, mut cluster: Cluster, printer: Printer) -> Result<()> {
+pub fn run(
+    args: &ConsumeArgs,
+    name: &str,
+    mut cluster: Cluster,
+    mut printer: Printer,
+) -> Result<()> {
+    check_coordinator(&mut cluster, name, args.broker.timeout())?;
     let ends = match args.follow {
         true => None,
-        false => Some(ends(&mut cluster, &printer.topics, args.broker.timeout())?),
+        false => Some(ends(&mut cluster, args, &mut printer.missing)?),
     };
     interrupt::heed(LEAVING);
     let (now, timeout) = (Instant::now(), args.broker.timeout());
@@ -71,6 +77,7 @@ pub fn run(args: &ConsumeArgs, name: &str, mut cluster: Cluster, printer: Printe
         writer: Writer::new(io::stdout()),
         from: args.start(),
         ends,
+        assigned: BTreeMap::new(),
         is_in: false,
         read: BTreeMap::new(),
         beat: now,
@@ -84,7 +91,7 @@ pub fn run(args: &ConsumeArgs, name: &str, mut cluster: Cluster, printer: Printe
     if done.is_ok() && interrupt::came().is_none() {
         share.writer.finish()?;
     }
-    done.and(left)
+    done.and(left).and_then(|()| share.printer.finish())
 }
 
 /// A member and what it reads.
@@ -99,6 +106,8 @@ struct Share {
     from: Start,
     /// Where each partition is read to; `None` when following.
     ends: Option<BTreeMap<TopicPartition, i64>>,
+    /// What the group has given to the member.
+    assigned: BTreeMap<Str, Vec<i32>>,
     /// Whether the cursors are what the group has given to the member.
     is_in: bool,
     /// What is to be committed next, by partition.
@@ -140,7 +149,8 @@ impl Share {
     fn step(&mut self, has_room: bool) -> Result<bool> {
         if !self.is_in {
             let Some(given) = self.member.join(&mut self.cluster)? else { return Ok(true) };
-            self.begin(&given)?;
+            self.assigned = given;
+            self.begin()?;
         }
         let reads = !self.printer.consumer.is_finished();
         if !reads && self.ends.is_some() {
@@ -155,11 +165,7 @@ impl Share {
                 Err(error) if is_out_of_range(&error) => {
                     eprintln!("sordini: {}; resetting to the --from position", story(&error));
                     self.settle()?;
-                    let mut assigned: BTreeMap<Str, Vec<i32>> = BTreeMap::new();
-                    for (topic, index) in self.printer.consumer.positions().into_keys() {
-                        assigned.entry(topic).or_default().push(index);
-                    }
-                    self.begin(&assigned)?;
+                    self.begin()?;
                 }
                 round => round?,
             }
@@ -169,7 +175,7 @@ impl Share {
     }
 
     /// Takes over partitions: where the group was, or else where --from says.
-    fn begin(&mut self, assigned: &BTreeMap<Str, Vec<i32>>) -> Result<()> {
+    fn begin(&mut self) -> Result<()> {
         self.writer.forget();
         self.read.clear();
         self.printer.consumer.unassign();
@@ -178,18 +184,34 @@ impl Share {
         let group = self.member.group().clone();
         let all = committed(&mut self.cluster, [group].into(), self.timeout)?;
         let all = all.into_values().next().expect("one group was asked for")?;
-        for topic in &mut self.printer.topics {
-            let current = self.cluster.topic(&topic.name, false, self.timeout)?;
+        for topic in &self.printer.topics {
+            let Some(indexes) = self.assigned.get(&topic.name).filter(|all| !all.is_empty()) else {
+                continue;
+            };
+            let (current, ranges) = resolve_available(
+                &mut self.cluster,
+                &topic.name,
+                indexes,
+                self.from,
+                self.timeout,
+            )?;
             ensure!(
                 current.id == topic.id,
                 "the topic {} was deleted and recreated; run the command again",
                 topic.name
             );
-            *topic = current;
-            let Some(indexes) = assigned.get(&topic.name) else { continue };
-            for (index, range) in
-                resolve(&mut self.cluster, topic, indexes, self.from, self.timeout)?
-            {
+            if self.ends.is_some() {
+                self.printer.missing.extend(ranges.missing);
+            } else {
+                for index in indexes.iter().filter(|index| !ranges.found.contains_key(index)) {
+                    let partition = (topic.name.clone(), *index);
+                    match all.get(&partition) {
+                        Some(known) => self.printer.consumer.assign(partition, known.offset, None),
+                        None => self.printer.consumer.assign_from(partition, self.from),
+                    }
+                }
+            }
+            for (index, range) in ranges.found {
                 let (partition, OffsetRange { first, end, start }) =
                     ((topic.name.clone(), index), range);
                 let known = all.get(&partition).map(|committed| committed.offset);

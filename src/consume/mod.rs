@@ -1,22 +1,30 @@
 //! `sordini consume`: reads records of topics and prints them.
 //!
 //! Without --follow it reads what was there when it began, and ends. A broker that goes away is
-//! waited for, and reading goes on at the next offset.
+//! waited for, and reading goes on at the next offset. Partitions that are offline at the start are
+//! left out and named, or with --follow read once they return.
 
 pub mod format;
 mod group;
+mod render;
 mod share;
 mod writer;
 
 use crate::cli::BrokerArg;
-use crate::output::{OutputError, Progress, count};
+use crate::output::{OutputError, Progress, complete, count};
+use crate::registry::RegistryArg;
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use format::Format;
+use render::Renderer;
+use sordini_client::admin::describe_topic;
 use sordini_client::consumer::Isolation;
 use sordini_client::offsets::{self, OffsetRange};
-use sordini_client::{Cluster, Consumer, ConsumerConfig, Start, Topic, TopicPartition};
-use std::collections::BTreeMap;
+use sordini_client::{
+    Cluster, Consumer, ConsumerConfig, Start, Str, Topic, TopicPartition, is_disconnected,
+};
+use sordini_client::{ErrorCode, error_code};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal, Write};
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -76,6 +84,11 @@ pub struct ConsumeArgs {
     /// Print one JSON object per record, which `produce --json` can read
     #[arg(long, conflicts_with = "format")]
     json: bool,
+    /// Print keys and values that have a schema of the registry as JSON; --registry implies it
+    #[arg(long)]
+    decode: bool,
+    #[command(flatten)]
+    registry: RegistryArg,
     #[command(flatten)]
     broker: BrokerArg,
 }
@@ -111,8 +124,11 @@ struct Printer {
     consumer: Consumer,
     /// Sorted by name. The text refers to a topic by its position here.
     topics: Vec<Topic>,
-    format: Format,
-    json: bool,
+    renderer: Renderer,
+    /// Why partitions were left out.
+    missing: BTreeSet<String>,
+    /// The partitions that were reported as offline, and are waited for.
+    offline: BTreeSet<TopicPartition>,
     /// Records that may still be printed.
     left: u64,
     printed: u64,
@@ -128,24 +144,29 @@ pub fn run(mut args: ConsumeArgs) -> Result<()> {
     if args.group.is_some() {
         group::check(&args)?;
     }
+    let renderer = Renderer::new(&args)?;
     let mut cluster = args.broker.connect()?;
-    let topics = args.topics.iter().map(|name| cluster.topic(name, false, args.broker.timeout()));
+    let topics = topics(&mut cluster, &args)?;
     let isolation = if args.committed { Isolation::ReadCommitted } else { Isolation::default() };
     let mut printer = Printer {
         consumer: Consumer::new(ConsumerConfig { isolation, ..ConsumerConfig::default() }),
-        topics: topics.collect::<Result<_>>()?,
-        format: args.format.clone(),
-        json: args.json,
+        topics,
+        renderer,
+        missing: BTreeSet::new(),
+        offline: BTreeSet::new(),
         left: args.count.unwrap_or(u64::MAX),
         printed: 0,
         out: Text::default(),
     };
+    if args.follow {
+        printer.consumer.outlast_offline_partitions();
+    }
     if let Some(name) = &args.group {
         return group::run(&args, name, cluster, printer);
     }
     let mut total = 0;
-    for topic in &printer.topics {
-        total += assign(&mut printer.consumer, &mut cluster, topic, &args)?;
+    for topic in &args.topics {
+        total += assign(&mut printer, &mut cluster, topic, &args)?;
     }
     // A bar between the records would be no help.
     let watched = !args.follow && !io::stdout().is_terminal();
@@ -162,19 +183,52 @@ pub fn run(mut args: ConsumeArgs) -> Result<()> {
     if io::stderr().is_terminal() && !args.follow {
         eprintln!("{}", count(printer.printed, "record"));
     }
-    Ok(())
+    printer.finish()
+}
+
+/// The metadata of the topics, without waiting for leaders.
+fn topics(cluster: &mut Cluster, args: &ConsumeArgs) -> Result<Vec<Topic>> {
+    args.topics.iter().map(|name| topic(cluster, name, args.broker.timeout())).collect()
+}
+
+fn topic(cluster: &mut Cluster, name: &str, timeout: Duration) -> Result<Topic> {
+    cluster.with_retries(timeout, |cluster| match describe_topic(cluster, name, false) {
+        Err(error) if error_code(&error) != Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
+            Err(error)
+        }
+        found => Ok(found),
+    })?
+}
+
+/// Fails within seconds if a group can have no coordinator. Joining would wait for the timeout.
+fn check_coordinator(cluster: &mut Cluster, group: &str, timeout: Duration) -> Result<()> {
+    let nothing = |_: &mut _, _| Ok(Vec::<(Str, Result<()>)>::new());
+    match cluster.call_coordinators([group.into()].into(), timeout, nothing) {
+        Err(error) if !is_disconnected(&error) => Err(error),
+        _ => Ok(()),
+    }
 }
 
 /// Assigns the partitions that the arguments select, and returns how many offsets they hold.
 fn assign(
-    consumer: &mut Consumer,
+    printer: &mut Printer,
     cluster: &mut Cluster,
-    topic: &Topic,
+    name: &str,
     args: &ConsumeArgs,
 ) -> Result<u64> {
-    let indexes = topic.select_partitions(&args.partition)?;
-    let mut total = 0;
-    for (index, range) in resolve(cluster, topic, &indexes, args.start(), args.broker.timeout())? {
+    let (wanted, timeout) = (&args.partition, args.broker.timeout());
+    let (topic, ranges) = offsets::resolve_available(cluster, name, wanted, args.start(), timeout)?;
+    if args.follow {
+        for index in
+            topic.select_partitions(wanted)?.into_iter().filter(|n| !ranges.found.contains_key(n))
+        {
+            printer.consumer.assign_from((topic.name.clone(), index), args.start());
+        }
+    } else {
+        printer.missing.extend(ranges.missing);
+    }
+    let (consumer, mut total) = (&mut printer.consumer, 0);
+    for (index, range) in ranges.found {
         let OffsetRange { first, end, start } = range;
         ensure!(
             (first..=end).contains(&start),
@@ -187,31 +241,20 @@ fn assign(
     Ok(total)
 }
 
-/// Looks up offsets, and follows leaders that die or move meanwhile.
-fn resolve(
-    cluster: &mut Cluster,
-    topic: &Topic,
-    indexes: &[i32],
-    start: Start,
-    timeout: Duration,
-) -> Result<BTreeMap<i32, OffsetRange>> {
-    let mut known = Some(topic.clone());
-    cluster.with_retries(timeout, |cluster| {
-        let topic = known.take().map_or_else(|| cluster.topic(&topic.name, false, timeout), Ok)?;
-        offsets::resolve(cluster, &topic, indexes, start)
-    })
-}
-
-/// The end offset of every partition.
+/// The end offset of every partition that is available. Why others are not is added to `missing`.
 fn ends(
     cluster: &mut Cluster,
-    topics: &[Topic],
-    timeout: Duration,
+    args: &ConsumeArgs,
+    missing: &mut BTreeSet<String>,
 ) -> Result<BTreeMap<TopicPartition, i64>> {
     let mut all = BTreeMap::new();
-    for topic in topics {
-        let ranges = resolve(cluster, topic, &topic.select_partitions(&[])?, Start::End, timeout)?;
-        all.extend(ranges.into_iter().map(|(index, at)| ((topic.name.clone(), index), at.end)));
+    for name in &args.topics {
+        let (topic, ranges) =
+            offsets::resolve_available(cluster, name, &[], Start::End, args.broker.timeout())?;
+        all.extend(
+            ranges.found.into_iter().map(|(index, at)| ((topic.name.clone(), index), at.end)),
+        );
+        missing.extend(ranges.missing);
     }
     Ok(all)
 }
@@ -219,25 +262,39 @@ fn ends(
 impl Printer {
     /// Appends the next records to the text, as long as any may be printed.
     fn poll(&mut self, cluster: &mut Cluster) -> Result<()> {
-        let before = self.consumer.positions();
+        let (before, mut written) = (self.consumer.positions(), Ok(()));
         let number = |name: &str| self.topics.partition_point(|topic| &*topic.name < name);
         let polled = self.consumer.try_poll(cluster, |record| {
-            match self.json {
-                true => format::write_json(&record, &mut self.out.bytes),
-                false => self.format.write(&record, &mut self.out.bytes),
+            written = self.renderer.write(&record, &mut self.out.bytes);
+            if written.is_err() {
+                return ControlFlow::Break(());
             }
             self.out.mark((number(record.topic), record.partition), record.offset + 1);
             self.printed += 1;
             self.left -= 1;
             if self.left == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
+        // The position has passed the record, so this must end the command, and not look like a
+        // broker's disconnect.
+        written.map_err(|error| anyhow::Error::msg(crate::output::story(&error)))?;
         // Positions also pass transaction markers and aborted records.
         for (partition, position) in self.consumer.positions() {
-            if before[&partition] != position {
+            if before.get(&partition) != Some(&position) {
                 self.out.mark((number(&partition.0), partition.1), position);
             }
         }
+        let offline = self.consumer.offline();
+        for (topic, index) in offline.difference(&self.offline) {
+            eprintln!("sordini: warning: no leader for partition {index} of {topic}; waiting");
+        }
+        self.offline = offline;
         polled
+    }
+
+    /// Fails if the output lacks anything. With --count, any records will do.
+    fn finish(&self) -> Result<()> {
+        let partitions = self.missing.iter().filter(|_| self.left > 0).cloned();
+        complete(partitions.chain(self.renderer.missing()).collect())
     }
 
     fn print(&mut self) -> Result<(), OutputError> {

@@ -4,15 +4,16 @@
 //! locks of the remaining records are renewed. A record that comes again because its acceptance
 //! failed is accepted without being printed twice.
 
+use super::ConsumeArgs;
+use super::render::Renderer;
 use super::writer::{Text, Writer};
-use super::{ConsumeArgs, format};
 use crate::interrupt;
-use crate::output::{count, story, visible};
+use crate::output::{complete, count, story, visible};
 use anyhow::{Result, ensure};
 use sordini_client::share::{AcquireMode, CommitResult, Outcome};
 use sordini_client::{
-    Acknowledgement, Cluster, ConsumerRecord, ShareConsumer, ShareConsumerConfig, ShareRecord, Str,
-    TopicPartition, share_offsets,
+    Acknowledgement, Cluster, ConsumerRecord, ErrorCode, ShareConsumer, ShareConsumerConfig,
+    ShareRecord, Str, TopicPartition, error_code, share_offsets,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal};
@@ -60,11 +61,13 @@ fn check(args: &ConsumeArgs, name: &str) -> Result<()> {
 /// Reads as a member of the share group `name`.
 pub fn run(args: &ConsumeArgs, name: &str) -> Result<()> {
     check(args, name)?;
+    let (renderer, mut missing) = (Renderer::new(args)?, BTreeSet::new());
     let mut cluster = args.broker.connect()?;
-    let timeout = args.broker.timeout();
-    let topics = args.topics.iter().map(|topic| cluster.topic(topic, false, timeout));
-    let topics: Vec<_> = topics.collect::<Result<_>>()?;
-    let ends = super::ends(&mut cluster, &topics, timeout)?;
+    let ends = super::ends(&mut cluster, args, &mut missing)?;
+    super::check_coordinator(&mut cluster, name, args.broker.timeout())?;
+    if args.follow {
+        missing.iter().for_each(|why| eprintln!("sordini: warning: {why}; waiting"));
+    }
     let mut config = ShareConsumerConfig::default();
     if args.count.is_some() {
         // A record that is acquired and not printed would use up a delivery attempt.
@@ -74,9 +77,10 @@ pub fn run(args: &ConsumeArgs, name: &str) -> Result<()> {
     interrupt::heed(LEAVING);
     let writer = Writer::new(io::stdout());
     let (name, unaccepted) = (name.into(), BTreeSet::new());
-    let mut member = Member { args, name, cluster, consumer, writer, ends, printed: 0, unaccepted };
+    let mut member =
+        Member { args, name, cluster, consumer, renderer, writer, ends, printed: 0, unaccepted };
     let done = member.read_all();
-    let Member { consumer, writer, printed, ends, .. } = member;
+    let Member { consumer, renderer, writer, printed, ends, .. } = member;
     let closed = consumer.close();
     done.and(closed)?;
     if interrupt::came().is_some() {
@@ -89,7 +93,8 @@ pub fn run(args: &ConsumeArgs, name: &str) -> Result<()> {
             eprintln!("a new share group starts at the end; `sordini group reset` moves it");
         }
     }
-    Ok(())
+    let missing = missing.into_iter().filter(|_| args.count != Some(printed));
+    complete(missing.chain(renderer.missing()).collect())
 }
 
 struct Member<'a> {
@@ -97,8 +102,9 @@ struct Member<'a> {
     name: Str,
     cluster: Cluster,
     consumer: ShareConsumer,
+    renderer: Renderer,
     writer: Writer,
-    /// The end offsets when the command began.
+    /// The end offsets when the command began, of the partitions that were available.
     ends: BTreeMap<TopicPartition, i64>,
     printed: u64,
     /// Records that were printed, but may be delivered again.
@@ -119,7 +125,13 @@ impl Member<'_> {
         while limit != Some(self.printed) && interrupt::came().is_none() {
             let left = limit.map_or(poll_max, |limit| limit - self.printed);
             self.consumer.config.max_records = left.min(poll_max) as i32;
-            let records = self.consumer.poll()?;
+            let records = match self.consumer.poll() {
+                Err(error) if self.can_outlast(&error)? => {
+                    eprintln!("sordini: warning: {}; reading the other partitions", story(&error));
+                    continue;
+                }
+                records => records?,
+            };
             let is_idle = records.is_empty();
             let (again, new): (Vec<_>, Vec<_>) =
                 records.into_iter().partition(|record| self.unaccepted.remove(&identity(record)));
@@ -138,6 +150,21 @@ impl Member<'_> {
         Ok(())
     }
 
+    /// Whether an error only says that partitions are offline, and the command does not need them.
+    fn can_outlast(&mut self, error: &anyhow::Error) -> Result<bool> {
+        if error_code(error) != Some(ErrorCode::LEADER_NOT_AVAILABLE) {
+            return Ok(false);
+        }
+        let topics = super::topics(&mut self.cluster, self.args)?;
+        let has_leader = |(name, index): &TopicPartition| {
+            topics.iter().any(|topic| topic.name == *name && topic.has_leader(*index))
+        };
+        Ok(match self.args.follow {
+            true => self.consumer.assignment().iter().any(has_leader),
+            false => self.ends.keys().all(has_leader),
+        })
+    }
+
     /// Whether this member's partitions have nothing left of what was there at the beginning,
     /// except for records that other members hold.
     fn is_at_end(&mut self, idle: Duration) -> Result<bool> {
@@ -148,15 +175,13 @@ impl Member<'_> {
         let assigned = self.consumer.assignment();
         let is_done = |partition: &TopicPartition| {
             let progress = all.get(partition).copied().unwrap_or_default();
-            let end = self.ends.get(partition).copied().unwrap_or(0);
+            let Some(end) = self.ends.get(partition).copied() else { return true };
             progress.start.map_or(idle >= UNPOSITIONED_WAIT, |start| start >= end)
                 || progress.lag.is_some_and(|lag| lag <= progress.in_flight.unwrap_or(0))
         };
         if assigned.is_empty() {
             // Without this, a member would wait forever for a deleted topic.
-            for topic in &self.args.topics {
-                self.cluster.topic(topic, false, wait)?;
-            }
+            super::topics(&mut self.cluster, self.args)?;
         }
         Ok(!assigned.is_empty() && assigned.iter().all(is_done))
     }
@@ -167,10 +192,7 @@ impl Member<'_> {
         for (record, count) in records.iter().zip(1..) {
             let (topic, partition) = (&*record.topic, record.partition);
             let record = ConsumerRecord { topic, partition, record: &record.view() };
-            match self.args.json {
-                true => format::write_json(&record, &mut text.bytes),
-                false => self.args.format.write(&record, &mut text.bytes),
-            }
+            self.renderer.write(&record, &mut text.bytes)?;
             text.mark(POLLED, count);
         }
         self.writer.give(text);

@@ -2,14 +2,14 @@
 
 use crate::cli::BrokerArg;
 use crate::output::{count, json_text, print, table, visible};
-use crate::topic::pair;
+use crate::units::setting;
 use anyhow::Result;
 use clap::Args;
 use serde_json::{Map, json};
 use sordini_client::admin::{alter_group_configs, describe_group_configs};
 
 /// The source of a config that is set on the group itself.
-const DYNAMIC_GROUP_CONFIG: i8 = 8;
+pub const DYNAMIC_GROUP_CONFIG: i8 = 8;
 
 /// `sordini group config`
 #[derive(Args, Debug)]
@@ -17,7 +17,7 @@ pub struct ConfigArgs {
     /// Name of the group, which need not exist yet
     name: String,
     /// Set a config; may be repeated
-    #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     set: Vec<(String, String)>,
     /// Reset a config to the broker's default; may be repeated
     #[arg(long, value_name = "KEY")]

@@ -2,16 +2,18 @@
 
 use super::{all, named, share, streams, word};
 use crate::cli::BrokerArg;
-use crate::output::{combine_errors, count, json_text, print, table, visible};
+use crate::output::{combine_errors, complete, count, json_text, print, story, table, visible};
 use anyhow::Result;
 use clap::Args;
 use serde_json::{Map, Value, json};
-use sordini_client::Cluster;
 use sordini_client::admin::groups::{self, Group, Member, SHARE, STREAMS};
 use sordini_client::group_offsets::{self, Offsets};
 use sordini_client::share_offsets::{self, ShareOffsets};
+use sordini_client::{Cluster, is_disconnected, is_retriable};
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
 
 /// `sordini group describe`
 #[derive(Args, Debug)]
@@ -55,30 +57,88 @@ enum Positions {
     Share(ShareOffsets),
 }
 
+/// The sum of a group's lag.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Lag {
+    pub known: i64,
+    /// The number of partitions that the sum lacks.
+    pub unknown: u64,
+}
+
+impl Lag {
+    fn of(group: &Group, positions: &Positions, ends: &Ends) -> Lag {
+        let terms: Vec<Option<i64>> = match positions {
+            Positions::Committed(all) => rows(group, all, ends).iter().map(Row::lag).collect(),
+            Positions::Share(all) => {
+                share::rows(group, all).values().map(|row| row.0.lag).collect()
+            }
+        };
+        let unknown = terms.iter().filter(|term| term.is_none()).count() as u64;
+        // An offset beyond the end must not cancel the lag of other partitions.
+        let known = terms.into_iter().flatten().fold(0, |sum, lag| lag.max(0).saturating_add(sum));
+        Lag { known, unknown }
+    }
+}
+
+impl fmt::Display for Lag {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", if self.unknown > 0 { ">=" } else { "" }, self.known)
+    }
+}
+
+/// The lag of those of the groups that can be described.
+pub fn lags(
+    cluster: &mut Cluster,
+    names: BTreeSet<Str>,
+    wait: Duration,
+) -> Result<BTreeMap<Str, Lag>> {
+    let groups = read(cluster, names, wait, &mut Vec::new())?;
+    let ends = ends(cluster, &groups)?;
+    Ok(groups.into_iter().map(|(name, group, at)| (name, Lag::of(&group, &at, &ends))).collect())
+}
+
 /// Runs the command.
 pub fn run(args: DescribeArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     let wait = args.broker.timeout();
-    let names = match args.names.is_empty() {
-        true => all(&mut cluster, wait)?.into_iter().map(|group| group.group_id).collect(),
-        false => named(&args.names),
+    let (names, mut missing) = match args.names.is_empty() {
+        true => {
+            let all = all(&mut cluster, wait)?;
+            (all.found.into_iter().map(|group| group.group_id).collect(), all.missing)
+        }
+        false => (named(&args.names), Vec::new()),
     };
-    if names.is_empty() {
+    if names.is_empty() && missing.is_empty() {
         eprintln!("there are no groups; `sordini consume TOPIC --group NAME` creates one");
     }
-    let (mut groups, mut refused) = (Vec::new(), Vec::new());
-    let described = groups::describe(&mut cluster, names, wait)?;
+    let mut refused = Vec::new();
+    let groups = read(&mut cluster, names, wait, &mut refused)?;
+    show(&groups, &ends(&mut cluster, &groups)?, args.json)?;
+    let is_outage = |error: &anyhow::Error| is_retriable(error) || is_disconnected(error);
+    if refused.iter().all(is_outage) {
+        missing.extend(refused.drain(..).map(|error| story(&error)));
+    }
+    combine_errors(refused).and(complete(missing))
+}
+
+fn read(
+    cluster: &mut Cluster,
+    names: BTreeSet<Str>,
+    wait: Duration,
+    refused: &mut Vec<anyhow::Error>,
+) -> Result<Vec<(Str, Group, Positions)>> {
+    let (mut groups, described) = (Vec::new(), groups::describe(cluster, names, wait)?);
     let of_type = |is_share: bool| -> BTreeSet<Str> {
         let found = described.iter().filter_map(|(name, group)| Some((name, group.as_ref().ok()?)));
         found.filter(|(_, g)| (g.kind == SHARE) == is_share).map(|(name, _)| name.clone()).collect()
     };
     let mut positions = BTreeMap::new();
     if let Some(names) = Some(of_type(false)).filter(|names| !names.is_empty()) {
-        let found = group_offsets::committed(&mut cluster, names, wait)?.into_iter();
+        let found = group_offsets::committed(cluster, names, wait)?.into_iter();
         positions.extend(found.map(|(name, found)| (name, found.map(Positions::Committed))));
     }
     if let Some(names) = Some(of_type(true)).filter(|names| !names.is_empty()) {
-        let found = share_offsets::list(&mut cluster, names, wait)?.into_iter();
+        let found = share_offsets::list(cluster, names, wait)?.into_iter();
         positions.extend(found.map(|(name, found)| (name, found.map(Positions::Share))));
     }
     for (name, group) in described {
@@ -87,27 +147,44 @@ pub fn run(args: DescribeArgs) -> Result<()> {
             Err(error) => refused.push(error),
         }
     }
-    let ends = ends(&mut cluster, &groups)?;
-    if args.json {
-        let shown = groups.iter().map(|(name, group, positions)| match positions {
-            Positions::Committed(all) => in_json(name, group, &rows(group, all, &ends)),
+    Ok(groups)
+}
+
+fn show(groups: &[(Str, Group, Positions)], ends: &Ends, is_json: bool) -> Result<()> {
+    let as_json = |(name, group, positions): &(Str, Group, Positions)| {
+        let mut shown = match positions {
+            Positions::Committed(all) => in_json(name, group, &rows(group, all, ends)),
             Positions::Share(all) => {
                 let mut shown = in_json(name, group, &[]);
-                shown["partitions"] = share::to_json(group, all, &ends);
+                shown["partitions"] = share::to_json(group, all, ends);
                 shown
             }
-        });
-        print(&json_text(shown.collect::<Vec<Value>>()))?;
-    } else {
-        let shown = groups.iter().map(|(name, group, positions)| match positions {
-            Positions::Committed(all) => in_words(name, group, &rows(group, all, &ends)),
+        };
+        let lag = Lag::of(group, positions, ends);
+        (shown["lag"], shown["lag_unknown"]) = (json!(lag.known), json!(lag.unknown));
+        shown
+    };
+    let as_text = |(name, group, positions): &(Str, Group, Positions)| {
+        let text = match positions {
+            Positions::Committed(all) => in_words(name, group, &rows(group, all, ends)),
             Positions::Share(all) => {
-                heading(name, group) + &share::to_text(group, all, &ends) + &members(group)
+                heading(name, group) + &share::to_text(group, all, ends) + &members(group)
             }
-        });
-        print(&shown.collect::<Vec<String>>().join("\n"))?;
-    }
-    combine_errors(refused)
+        };
+        match Lag::of(group, positions, ends) {
+            lag @ Lag { unknown: 0, .. } => format!("{text}\ntotal lag {lag}\n"),
+            lag => {
+                format!(
+                    "{text}\ntotal lag {lag} (unknown in {})\n",
+                    count(lag.unknown, "partition")
+                )
+            }
+        }
+    };
+    Ok(print(&match is_json {
+        true => json_text(Value::from_iter(groups.iter().map(as_json))),
+        false => Vec::from_iter(groups.iter().map(as_text)).join("\n"),
+    })?)
 }
 
 /// Where the partitions end that these groups read or have read.

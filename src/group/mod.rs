@@ -1,17 +1,20 @@
 //! `sordini group`: list, describe, configure, reset and delete groups.
 
-mod config;
+pub mod config;
+mod delete_offsets;
 mod describe;
 mod reset;
 mod share;
 mod streams;
 
 use crate::cli::BrokerArg;
-use crate::output::{combine_errors, json_text, print, table, visible};
+use crate::output::{combine_errors, complete, json_text, print, story, table, visible};
 use anyhow::Result;
 use clap::{Args, Subcommand};
-use serde_json::json;
-use sordini_client::{BrokerError, Cluster, check_code};
+use describe::Lag;
+use serde_json::{Value, json};
+use sordini_client::admin::groups::list_available;
+use sordini_client::{BrokerError, Cluster, Partial, check_code};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::delete_groups::{DeletableGroupResult, DeleteGroupsRequest};
 use sordini_wire::message::list_groups::ListedGroup;
@@ -22,7 +25,7 @@ use std::time::Duration;
 /// What to do with groups.
 #[derive(Debug, Subcommand)]
 pub enum GroupCommand {
-    /// List the groups with their state, type and protocol
+    /// List the groups with their state, type, protocol and lag
     #[command(after_help = LIST_EXAMPLES)]
     List(ListArgs),
     /// Show offsets, lag and member assignments
@@ -34,6 +37,9 @@ pub enum GroupCommand {
     /// Reset a group's offsets; only previews the change without --execute
     #[command(after_help = RESET_EXAMPLES)]
     Reset(reset::ResetArgs),
+    /// Delete a group's offsets in some topics, which its members must not be reading
+    #[command(after_help = delete_offsets::EXAMPLES)]
+    DeleteOffsets(delete_offsets::DeleteOffsetsArgs),
     /// Delete empty groups and their offsets
     #[command(after_help = DELETE_EXAMPLES)]
     Delete(DeleteArgs),
@@ -69,6 +75,7 @@ pub fn run(command: GroupCommand) -> Result<()> {
         GroupCommand::Describe(args) => describe::run(args),
         GroupCommand::Config(args) => config::run(args),
         GroupCommand::Reset(args) => reset::run(args),
+        GroupCommand::DeleteOffsets(args) => delete_offsets::run(&args),
         GroupCommand::Delete(args) => delete(args),
     }
 }
@@ -84,37 +91,57 @@ fn word(text: &str) -> String {
 }
 
 fn list(args: ListArgs) -> Result<()> {
-    let mut cluster = args.broker.connect()?;
-    let groups = all(&mut cluster, args.broker.timeout())?;
-    if args.json {
-        let group = |g: &ListedGroup| {
-            json!({ "name": &*g.group_id, "state": &*g.group_state, "type": &*g.group_type,
-                    "protocol": &*g.protocol_type })
-        };
-        let groups: Vec<_> = groups.iter().map(group).collect();
-        return Ok(print(&json_text(groups))?);
-    }
-    if groups.is_empty() {
-        eprintln!("there are no groups; `sordini consume TOPIC --group NAME` creates one");
-        return Ok(());
-    }
-    let row = |g: &ListedGroup| {
-        vec![
-            g.group_id.to_string(),
-            word(&g.group_state),
-            word(&g.group_type),
-            word(&g.protocol_type),
-        ]
+    let groups = with_lag(&mut args.broker.connect()?, args.broker.timeout())?;
+    let row = |(group, lag): &(ListedGroup, Option<Lag>)| {
+        let words = [&group.group_state, &group.group_type, &group.protocol_type];
+        let lag = lag.map_or("-".to_owned(), |lag| lag.to_string());
+        [group.group_id.to_string()]
+            .into_iter()
+            .chain(words.map(|w| word(w)))
+            .chain([lag])
+            .collect()
     };
-    let rows: Vec<Vec<String>> = groups.iter().map(row).collect();
-    Ok(print(&table(&["group", "state", "type", "protocol"], &rows))?)
+    if args.json {
+        print(&json_text(Value::from_iter(groups.found.iter().map(to_json))))?;
+    } else if !groups.found.is_empty() {
+        let rows: Vec<Vec<String>> = groups.found.iter().map(row).collect();
+        print(&table(&["group", "state", "type", "protocol", "lag"], &rows))?;
+    } else if groups.missing.is_empty() {
+        eprintln!("there are no groups; `sordini consume TOPIC --group NAME` creates one");
+    }
+    complete(groups.missing)
 }
 
-/// All groups of the cluster, sorted by name.
-pub fn all(cluster: &mut Cluster, wait: Duration) -> Result<Vec<ListedGroup>> {
-    // A node that has just died stays in Metadata for some seconds.
-    let groups = cluster.with_retries(wait, sordini_client::admin::groups::list)?;
-    Ok(groups.into_iter().map(|(_, group)| group).collect())
+/// The groups that have a coordinator, sorted by name.
+pub fn all(cluster: &mut Cluster, wait: Duration) -> Result<Partial<Vec<ListedGroup>>> {
+    let mut all = list_available(cluster, wait)?;
+    all.missing.iter_mut().for_each(|why| *why += ", whose groups are left out");
+    Ok(all.map(|all| all.into_iter().map(|(_, group)| group).collect()))
+}
+
+/// A group, and its lag if the client may describe it.
+type Listed = (ListedGroup, Option<Lag>);
+
+/// The same with their lag.
+pub fn with_lag(cluster: &mut Cluster, wait: Duration) -> Result<Partial<Vec<Listed>>> {
+    let groups = all(cluster, wait)?;
+    let names = groups.found.iter().map(|group| group.group_id.clone()).collect();
+    let lags = describe::lags(cluster, names, wait).unwrap_or_else(|error| {
+        eprintln!("sordini: warning: the lag is unknown: {}", story(&error));
+        Default::default()
+    });
+    let with_lag = |group: ListedGroup| {
+        let lag = lags.get(&group.group_id).copied();
+        (group, lag)
+    };
+    Ok(groups.map(|all| all.into_iter().map(with_lag).collect()))
+}
+
+/// A row of `group list --json`.
+pub fn to_json((group, lag): &Listed) -> Value {
+    json!({ "name": &*group.group_id, "state": &*group.group_state, "type": &*group.group_type,
+            "protocol": &*group.protocol_type, "lag": lag.map(|lag| lag.known),
+            "lag_unknown": lag.map(|lag| lag.unknown) })
 }
 
 fn delete(args: DeleteArgs) -> Result<()> {
@@ -151,7 +178,10 @@ fn is_missing(error: &anyhow::Error) -> bool {
 const LIST_EXAMPLES: &str = "\
 Examples:
   sordini group list
-  sordini group list --json --broker broker1.example:9092";
+  sordini group list --json --broker broker1.example:9092
+
+A lag that begins with >= lacks the partitions that are offline or have no committed offset. JSON
+counts those as lag_unknown.";
 
 const DESCRIBE_EXAMPLES: &str = "Examples:
   sordini group describe billing

@@ -4,13 +4,14 @@
 //! partition. An offset that the partition does not have becomes the nearest one that it has.
 
 use crate::cli::BrokerArg;
-use crate::output::{count, json_text, print, table, visible};
+use crate::output::{complete, count, json_text, print, table, visible};
+use crate::topic::{Selection, selection};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use serde_json::json;
 use sordini_client::admin::groups::{self, Group, SHARE};
 use sordini_client::offsets::Start;
-use sordini_client::offsets::{OffsetRange, resolve};
+use sordini_client::offsets::{OffsetRange, resolve_available};
 use sordini_client::{BrokerError, Cluster, TopicPartition, group_offsets, share_offsets};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::primitive::Str;
@@ -43,8 +44,8 @@ pub struct ResetArgs {
     shift: Option<i64>,
     /// Topic, optionally with partitions as in orders:0,3; may be repeated [default: all partitions
     /// in which the group has an offset]
-    #[arg(long = "topic", value_name = "TOPIC[:PARTITIONS]", value_parser = chosen)]
-    topics: Vec<(String, Vec<i32>)>,
+    #[arg(long = "topic", value_name = "TOPIC[:PARTITIONS]", value_parser = selection)]
+    topics: Vec<Selection>,
     /// Apply the change instead of previewing it
     #[arg(long)]
     execute: bool,
@@ -53,20 +54,6 @@ pub struct ResetArgs {
     json: bool,
     #[command(flatten)]
     broker: BrokerArg,
-}
-
-/// `orders` or `orders:0,3`. No topic has a colon in its name.
-fn chosen(text: &str) -> Result<(String, Vec<i32>)> {
-    let wrong = || format!("expected a topic such as orders, or orders:0,3, got {text:?}");
-    let (topic, partitions) = match text.split_once(':') {
-        None => (text, Vec::new()),
-        Some((topic, list)) => {
-            let number = |part: &str| part.trim().parse::<u16>().map(i32::from).with_context(wrong);
-            (topic, list.split(',').map(number).collect::<Result<_>>()?)
-        }
-    };
-    ensure!(!topic.is_empty(), wrong());
-    Ok((topic.to_owned(), partitions))
 }
 
 /// What is to become of a partition.
@@ -90,11 +77,19 @@ pub fn run(args: ResetArgs) -> Result<()> {
         bail!("{} is a {kind} group, not a share group; remove --share", visible(&name));
     }
     let is_share = group.as_ref().map_or(args.share, |group| group.kind == SHARE);
+    // A share group's position is unknown while its partition is offline.
+    let mut offline = Vec::new();
     let committed: Offsets = match (is_share, &group) {
         (true, None) => Offsets::new(),
         (true, Some(_)) => {
-            let all = share_offsets::of_group(&mut cluster, &name, wait)?.into_iter();
-            all.filter_map(|(partition, progress)| Some((partition, progress.start?))).collect()
+            let all = share_offsets::of_group(&mut cluster, &name, wait)?;
+            let unknown = all.iter().filter(|(_, progress)| progress.start.is_none());
+            let unknown = unknown.map(|(partition, _)| partition.clone()).collect();
+            let ends = groups::end_offsets(&mut cluster, &unknown)?;
+            offline.extend(unknown.into_iter().filter(|partition| !ends.contains_key(partition)));
+            all.into_iter()
+                .filter_map(|(partition, progress)| Some((partition, progress.start?)))
+                .collect()
         }
         (false, _) => {
             let mut all = group_offsets::committed(&mut cluster, [name.clone()].into(), wait)?;
@@ -107,8 +102,8 @@ pub fn run(args: ResetArgs) -> Result<()> {
     if let Some(why) = in_use.as_ref().filter(|_| args.execute) {
         bail!("{why}");
     }
-    let plan = plan(&mut cluster, &args, &committed)?;
-    if args.execute {
+    let (plan, missing) = plan(&mut cluster, &args, &committed, offline)?;
+    if args.execute && !plan.is_empty() {
         let new = plan.iter().map(|(place, change)| (place.clone(), change.new)).collect();
         let set = if is_share { share_offsets::set } else { group_offsets::set };
         set(&mut cluster, &name, &new, wait).map_err(|error| {
@@ -129,7 +124,7 @@ pub fn run(args: ResetArgs) -> Result<()> {
         Some(why) => eprintln!("nothing was changed; --execute would fail: {why}"),
         None => eprintln!("nothing was changed; add --execute to set these offsets"),
     }
-    Ok(())
+    complete(missing)
 }
 
 /// The group, unless it does not exist.
@@ -154,8 +149,13 @@ fn busy(name: &Str, group: &Group) -> String {
     )
 }
 
-/// The partitions that are meant, with their offsets.
-fn plan(cluster: &mut Cluster, args: &ResetArgs, committed: &Offsets) -> Result<Plan> {
+/// The partitions that are meant, with their offsets, and why some are left out.
+fn plan(
+    cluster: &mut Cluster,
+    args: &ResetArgs,
+    committed: &Offsets,
+    offline: Vec<TopicPartition>,
+) -> Result<(Plan, Vec<String>)> {
     let mut wanted: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
     for (topic, partitions) in &args.topics {
         wanted.entry(topic).or_default().extend(partitions);
@@ -163,7 +163,7 @@ fn plan(cluster: &mut Cluster, args: &ResetArgs, committed: &Offsets) -> Result<
     let whole = args.topics.iter().filter(|(_, partitions)| partitions.is_empty());
     let whole: BTreeSet<&str> = whole.map(|(topic, _)| topic.as_str()).collect();
     if args.topics.is_empty() {
-        for (topic, partition) in committed.keys() {
+        for (topic, partition) in committed.keys().chain(&offline) {
             wanted.entry(topic).or_default().insert(*partition);
         }
         ensure!(
@@ -172,20 +172,13 @@ fn plan(cluster: &mut Cluster, args: &ResetArgs, committed: &Offsets) -> Result<
             args.name
         );
     }
-    let mut plan = Plan::new();
-    for (name, mut partitions) in wanted {
-        let topic = cluster.topic(name, false, args.broker.timeout())?;
-        if whole.contains(name) {
-            partitions = topic.partitions.iter().map(|p| p.index).collect();
-        }
-        for wanted in &partitions {
-            let last = topic.partitions.len() - 1;
-            let known = topic.partitions.iter().any(|p| p.index == *wanted);
-            ensure!(known, "expected a partition of {name} from 0 to {last}, got {wanted}");
-        }
-        let indexes: Vec<i32> = partitions.into_iter().collect();
-        let start = args.to.unwrap_or(Start::Beginning);
-        for (index, place) in resolve(cluster, &topic, &indexes, start)? {
+    let (mut plan, mut missing) = (Plan::new(), Vec::new());
+    for (name, partitions) in wanted {
+        let indexes = Vec::from_iter(partitions.into_iter().filter(|_| !whole.contains(name)));
+        let (start, wait) = (args.to.unwrap_or(Start::Beginning), args.broker.timeout());
+        let (topic, places) = resolve_available(cluster, name, &indexes, start, wait)?;
+        missing.extend(places.missing);
+        for (index, place) in places.found {
             let at = (topic.name.clone(), index);
             let old = committed.get(&at).copied();
             let new = match args.shift {
@@ -203,7 +196,7 @@ fn plan(cluster: &mut Cluster, args: &ResetArgs, committed: &Offsets) -> Result<
             plan.insert(at, Change { old, new: nearest(new, place) });
         }
     }
-    Ok(plan)
+    Ok((plan, missing))
 }
 
 /// The nearest offset from which the partition can be read.
@@ -235,16 +228,6 @@ fn show(plan: &Plan, as_json: bool) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_topic_may_be_named_with_partitions() {
-        assert_eq!(chosen("orders").unwrap(), ("orders".into(), vec![]));
-        assert_eq!(chosen("orders:0,3").unwrap(), ("orders".into(), vec![0, 3]));
-        for wrong in ["", ":1", "orders:", "orders:a", "orders:-1"] {
-            let error = chosen(wrong).unwrap_err().to_string();
-            assert!(error.starts_with("expected a topic such as"), "{wrong:?}: {error}");
-        }
-    }
 
     #[test]
     fn an_offset_that_is_not_there_becomes_the_nearest() {

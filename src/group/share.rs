@@ -9,7 +9,7 @@ use sordini_client::{Str, TopicPartition};
 use std::collections::BTreeMap;
 
 /// The partitions that the group reads or has read, each with the members that read it.
-fn rows<'a>(
+pub fn rows<'a>(
     group: &'a Group,
     offsets: &ShareOffsets,
 ) -> BTreeMap<TopicPartition, (Progress, Vec<&'a Str>)> {

@@ -1,7 +1,10 @@
 //! Records from the JSON lines that `sordini consume --json` writes.
 
 use anyhow::{Context, Result, bail};
+use serde::Deserialize;
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
+use std::collections::BTreeMap;
 
 const FIELDS: [&str; 7] = ["key", "value", "headers", "timestamp", "partition", "topic", "offset"];
 
@@ -15,6 +18,16 @@ pub struct JsonRecord {
     pub headers: Vec<Header>,
     pub timestamp: Option<i64>,
     pub partition: Option<i32>,
+    /// The schemas of a key and a value that are JSON text, and have yet to be encoded.
+    pub schema_ids: [Option<i32>; 2],
+}
+
+/// What `consume --decode` writes. The text is not parsed, which would round its decimals.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Decoded {
+    json: Box<RawValue>,
+    schema_id: i32,
 }
 
 impl JsonRecord {
@@ -28,6 +41,15 @@ impl JsonRecord {
         }
         if let Some(name) = object.keys().find(|name| !FIELDS.contains(&name.as_str())) {
             bail!("unknown field {name:?}; expected {}", FIELDS.join(", "));
+        }
+        let mut schema_ids = [None; 2];
+        for (name, id) in ["key", "value"].into_iter().zip(&mut schema_ids) {
+            if let Some(part) = object.get_mut(name).filter(|part| part.get("json").is_some()) {
+                let raw: BTreeMap<String, &RawValue> = serde_json::from_slice(line)?;
+                let decoded = serde_json::from_str::<Decoded>(raw[name].get());
+                let decoded = decoded.with_context(|| format!("{name:?}"))?;
+                (*part, *id) = (decoded.json.get().into(), Some(decoded.schema_id));
+            }
         }
         let mut field = |name| object.remove(name).unwrap_or_default();
         let headers: Option<Vec<(Value, Value)>> = serde_json::from_value(field("headers"))
@@ -45,6 +67,7 @@ impl JsonRecord {
             // -1 is Kafka's "no timestamp".
             timestamp: timestamp.filter(|ms| *ms >= 0),
             partition: serde_json::from_value(field("partition")).context("\"partition\"")?,
+            schema_ids,
         })
     }
 }

@@ -3,15 +3,18 @@
 //! Lines are batched while more of them are at hand, and sent as soon as none is.
 
 mod blanks;
+mod encode;
 mod json;
 mod lines;
 
 use crate::cli::BrokerArg;
 use crate::output::{Progress, count, size, story};
+use crate::registry::RegistryArg;
 use crate::topic::pair;
 use anyhow::{Context, Result, ensure};
 use blanks::BlankLines;
 use clap::Args;
+use encode::Encoder;
 use json::JsonRecord;
 use lines::{Shape, separator};
 use sordini_client::producer::{Acks, Summary};
@@ -49,6 +52,16 @@ pub struct ProduceArgs {
     /// With --json, send each record to the partition that it names
     #[arg(long, requires = "json", conflicts_with = "partition")]
     keep_partition: bool,
+    /// Read each value as JSON, and encode it with this schema of the registry: latest (of the
+    /// subject TOPIC-value), an ID, or SUBJECT with an optional @VERSION.
+    /// With --json, it replaces a schema_id
+    #[arg(long, value_name = "SCHEMA")]
+    value_schema: Option<String>,
+    /// The same for keys
+    #[arg(long, value_name = "SCHEMA")]
+    key_schema: Option<String>,
+    #[command(flatten)]
+    registry: RegistryArg,
     /// Add a header to every record; may be repeated
     #[arg(long = "header", short = 'H', value_name = "KEY=VALUE", value_parser = pair)]
     headers: Vec<(String, String)>,
@@ -83,7 +96,30 @@ pub fn run(mut args: ProduceArgs) -> Result<()> {
     let config = config(&mut args)?;
     let topic = args.topic.as_ref().or(args.topic_option.as_ref()).expect("one is required");
     let acks = config.acks;
+    ensure!(
+        args.json
+            || args.value_schema.is_some()
+            || args.key_schema.is_some()
+            || args.registry.registry.is_none(),
+        "--registry needs --value-schema, --key-schema or --json"
+    );
+    ensure!(
+        args.json || args.key_separator.is_some() || args.key_schema.is_none(),
+        "--key-schema needs --key-separator or --json"
+    );
+    let encoder = Encoder::new(&args, topic)?;
     let mut producer = Producer::new(args.broker.connect()?, topic, config)?;
+    if args.broker.given_timeout().is_none() {
+        producer.reject_offline_partitions();
+    }
+    let offline = producer.topic().partitions.iter().filter(|partition| partition.leader < 0);
+    let offline = Vec::from_iter(offline.map(|partition| partition.index));
+    if args.partition.is_none() && !offline.is_empty() {
+        let offline = producer.topic().name_partitions(&offline);
+        eprintln!(
+            "sordini: warning: no leader for {offline}; only lines without a key can avoid that"
+        );
+    }
     if let Some(partition) = args.partition {
         producer.topic().check_partition(partition)?;
     }
@@ -95,7 +131,7 @@ pub fn run(mut args: ProduceArgs) -> Result<()> {
     }
     let since = Instant::now();
     let mut blanks = BlankLines::default();
-    if let Err(error) = send_lines(&args, acks, &mut producer, &mut blanks) {
+    if let Err(error) = send_lines(&args, acks, encoder, &mut producer, &mut blanks) {
         return Err(match producer.failed_record() {
             Some(record) => error.context(stopped_at(record, &blanks, producer.summary(), acks)),
             None => error,
@@ -131,6 +167,7 @@ fn config(args: &mut ProduceArgs) -> Result<ProducerConfig> {
 fn send_lines(
     args: &ProduceArgs,
     acks: Acks,
+    mut encoder: Encoder<'_>,
     producer: &mut Producer,
     blanks: &mut BlankLines,
 ) -> Result<()> {
@@ -168,7 +205,7 @@ fn send_lines(
                 continue;
             }
             if args.json {
-                let record = decode(line, args, producer.topic());
+                let record = decode(line, args, producer.topic()).and_then(|r| encoder.encode(r));
                 let record = record.or_else(|error| stop(producer, blanks, acks, error))?;
                 send_decoded(producer, &record, template)?;
                 continue;
@@ -182,6 +219,15 @@ fn send_lines(
                          its key is null"
                     );
                 }
+            }
+            if encoder.has_schemas() {
+                let [key, value] = [key, value].map(|part| part.map(<[u8]>::to_vec));
+                let record =
+                    JsonRecord { key, value, partition: args.partition, ..Default::default() };
+                let record = encoder.encode(record);
+                let record = record.or_else(|error| stop(producer, blanks, acks, error))?;
+                send_decoded(producer, &record, template)?;
+                continue;
             }
             producer.send(Record { key, value, ..template })?;
         }

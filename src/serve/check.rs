@@ -3,9 +3,10 @@
 //! No value is printed but in the reason for a refusal, and never that of a secret.
 
 use super::overrides::OverrideArgs;
-use crate::output::{count, print, story, table};
+use crate::output::{count, json_text, print, story, table};
 use anyhow::{Context, Result, ensure};
 use clap::Subcommand;
+use serde_json::json;
 use sordini_broker::config::{self, ConfigError, ConfigReport, StoreReport};
 use std::path::PathBuf;
 
@@ -20,6 +21,9 @@ pub enum ConfigCommand {
         file: PathBuf,
         #[command(flatten)]
         overrides: OverrideArgs,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
 }
 
@@ -34,7 +38,7 @@ Run it where the broker will run: it reads the environment, certificates and dat
 that `serve` would refuse the configuration, or that the object store does not work.";
 
 /// Runs the command.
-pub fn run(ConfigCommand::Check { file, overrides }: &ConfigCommand) -> Result<()> {
+pub fn run(ConfigCommand::Check { file, overrides, json }: &ConfigCommand) -> Result<()> {
     let (report, store) = config::check_with_store(file, &overrides.get())?;
     let ConfigReport { keys: mut fates, errors, ports } = report;
     let mut general = String::new();
@@ -43,6 +47,28 @@ pub fn run(ConfigCommand::Check { file, overrides }: &ConfigCommand) -> Result<(
             true => general += &format!("\nrefused: {}\n", story(error)),
             false => drop(fates.insert(key.clone(), ("refused", story(error)))),
         }
+    }
+    if *json {
+        let keys = fates
+            .iter()
+            .map(|(key, (fate, why))| json!({ "key": key, "fate": fate, "reason": why }));
+        let refusals =
+            errors.iter().map(|one| json!({ "key": one.key, "message": story(&one.error) }));
+        let listeners = ports.iter().flatten().map(|port| {
+            json!({ "name": port.name, "address": port.address.to_string(),
+                    "protocol": port.protocol.to_string(), "authenticates": !port.is_open })
+        });
+        let store = store.as_ref().map(|StoreReport { url, outcome, .. }| {
+            let message = outcome.as_ref().map_or_else(story, ToString::to_string);
+            json!({ "url": url, "ok": outcome.is_ok(), "message": message })
+        });
+        let is_ok = errors.is_empty() && store.as_ref().is_none_or(|store| store["ok"] == true);
+        let printed = print(&json_text(json!({
+            "ok": is_ok, "keys": Vec::from_iter(keys), "errors": Vec::from_iter(refusals),
+            "listeners": Vec::from_iter(listeners), "object_store": store,
+        })));
+        ensure!(is_ok, "the check of {} has failed; see above", file.display());
+        return Ok(printed?);
     }
     let rows = fates.into_iter().map(|(key, (fate, why))| vec![key, fate.into(), why]);
     let mut text = table(&["KEY", "FATE", "REASON"], &rows.collect::<Vec<_>>()) + &general + "\n";

@@ -1,6 +1,6 @@
 //! The options that `serve` and `config check` share.
 
-use crate::topic::pair;
+use crate::units::setting;
 use clap::Args;
 use sordini_broker::config::{Overrides, Peers};
 use sordini_client::Address;
@@ -32,7 +32,7 @@ pub struct OverrideArgs {
     #[arg(long, short, value_name = "DIR")]
     data: Option<PathBuf>,
     /// Set a broker configuration key, overriding the file; may be repeated
-    #[arg(long = "set", short, value_name = "KEY=VALUE", value_parser = pair)]
+    #[arg(long = "set", short, value_name = "KEY=VALUE", value_parser = setting)]
     set: Vec<(String, String)>,
     /// Skip unknown keys with a warning, unless they look like access control, encryption,
     /// durability or cluster membership settings

@@ -77,7 +77,7 @@ pub fn run(command: UserCommand) -> Result<()> {
 }
 
 fn add(args: &AddArgs) -> Result<()> {
-    let password = password(&args.name)?;
+    let password = password(&format!("Password for {}", visible(&args.name)))?;
     ensure!(!password.is_empty(), "expected a password on standard input, got none");
     let upsertion = |hash: Hash| {
         let mut salt = [0; SALT_BYTES];
@@ -98,14 +98,14 @@ fn add(args: &AddArgs) -> Result<()> {
 }
 
 /// The first line of standard input. A terminal does not show what is typed.
-fn password(name: &str) -> Result<String> {
+pub fn password(prompt: &str) -> Result<String> {
     let stdin = io::stdin();
     let mut line = String::new();
     if !stdin.is_terminal() {
         stdin.lock().read_line(&mut line).context("cannot read the password")?;
         return Ok(line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned());
     }
-    eprint!("Password for {}: ", visible(name));
+    eprint!("{prompt}: ");
     let shown = tcgetattr(&stdin)?;
     let mut hidden = shown.clone();
     hidden.local_modes.remove(LocalModes::ECHO);
@@ -134,7 +134,7 @@ fn list(args: &ListArgs) -> Result<()> {
         return Ok(print(&format!("{}\n", serde_json::Value::Array(all.collect())))?);
     }
     let rows: Vec<_> = users.map(|(name, mechanisms)| vec![name, mechanisms.join(", ")]).collect();
-    Ok(print(&table(&["USER", "MECHANISMS"], &rows))?)
+    Ok(print(&table(&["user", "mechanisms"], &rows))?)
 }
 
 fn delete(args: &DeleteArgs) -> Result<()> {

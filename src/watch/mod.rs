@@ -18,7 +18,7 @@ mod writer;
 use crate::bench::stage::Stage;
 use crate::cli::BrokerArg;
 use crate::interrupt;
-use crate::output::{count, print, story};
+use crate::output::{count, json_text, print, story};
 use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, ValueEnum};
 use run::LANES_MAX;
@@ -53,6 +53,9 @@ pub struct WatchArgs {
     /// Write a timeline page to this file
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
+    /// Print the result as JSON
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     broker: BrokerArg,
 }
@@ -129,6 +132,8 @@ pub fn run(args: &WatchArgs) -> Result<()> {
         }
     }
     let page = write_page(&page::render(&report, &entry.to_string()));
+    // A closed pipe must not hide the verdict.
+    let printed = args.json.then(|| print(&json_text(report.to_json())));
 
     let kept = match &stages[..] {
         [_, second] => format!("the topics {} and {} are kept", topic.name, second.topics[0].name),
@@ -150,6 +155,6 @@ pub fn run(args: &WatchArgs) -> Result<()> {
     if args.checks(Check::Availability) {
         lines.extend(report.availability());
     }
-    print(&(lines.join("\n") + "\n"))?;
+    printed.unwrap_or_else(|| print(&(lines.join("\n") + "\n")))?;
     page
 }

@@ -3,7 +3,8 @@
 use super::meter::Meter;
 use super::ranges::Ranges;
 use super::reader::Reader;
-use crate::output::count;
+use crate::output::{count, story};
+use serde_json::{Value, json};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -85,6 +86,23 @@ impl Report {
     pub fn longest_window(&self) -> Option<Duration> {
         let meters = self.rows.iter().map(|row| &row.meter);
         meters.filter(|meter| meter.outages.0 > 0).map(|meter| meter.slowest).max()
+    }
+
+    /// The result of `--json`.
+    pub fn to_json(&self) -> Value {
+        let operations = self.rows.iter().map(|Row { meter, .. }| {
+            json!({ "name": meter.name, "windows": meter.outages.0,
+                    "unavailable_seconds": meter.outages.1.as_secs_f64(),
+                    "slowest_seconds": meter.slowest.as_secs_f64() })
+        });
+        let (committed, aborted) = self.transactions.unzip();
+        json!({
+            "ok": self.violations.is_empty() && self.errors.is_empty(),
+            "violations": self.violations, "errors": Vec::from_iter(self.errors.iter().map(story)),
+            "seconds": self.length.as_secs_f64(), "records": self.records,
+            "committed_transactions": committed, "aborted_transactions": aborted,
+            "offset_commits": self.commits, "operations": Vec::from_iter(operations),
+        })
     }
 
     /// A line for each check of a run without violations.

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Moves groups with every kind of history to a real Kafka, as docs/moving.md describes.
 
-It also compares the partition counts that both give to the internal topics of streams groups.
+It also compares the partition counts that both give to the internal topics of streams groups, and
+moves a cluster with its definitions to two Kafka nodes.
 Needs Java 17, and Maven for the first run.
 """
 
@@ -14,12 +15,14 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 from brokers import HERE, Broker, Kafka, Sordini, fetch_kafka
+from with_kafka import AUTHORIZER, SmallKafka
 
 sys.path.append(str(HERE.parent / "data" / "formats"))
 from raw import Cluster, Reader, blob, i32, structs, subtopology, text, until
@@ -36,6 +39,7 @@ KAFKA_SETTINGS = [
     "share.coordinator.state.topic.replication.factor=1",
     "share.coordinator.state.topic.min.isr=1",
 ]
+WITH_ACLS = [AUTHORIZER, "super.users=User:ANONYMOUS"]
 TYPES = ["classic", "consumer", "share", "streams"]
 # Every group that survives is at this offset of `jobs`.
 POSITION = 3
@@ -163,13 +167,22 @@ def copy_segments(sources: list[Path], logs: Path) -> None:
     for file in [*logs.glob(".kafka_cleanshutdown"), *logs.glob("*-checkpoint")]:
         file.unlink()
     for log in (log for source in sources for log in source.glob("*-[0-9]*/")):
-        if log.name == "__cluster_metadata-0":
+        # A node of a cluster has only some of the partitions.
+        if log.name == "__cluster_metadata-0" or not (logs / log.name).exists():
             continue
         for file in (logs / log.name).iterdir():
             if file.name != "partition.metadata":
                 file.unlink()
         for file in log.glob("*.log"):
             shutil.copy(file, logs / log.name / f"{file.name[:20]}.log")
+
+
+def finish(program: Path, groups: Path, kafka: Kafka) -> None:
+    script = ["sh", groups / "finish.sh", "--broker", kafka.address]
+    path = f"{program.parent}:{os.environ['PATH']}"
+    subprocess.run(
+        script, env=os.environ | {"PATH": path}, check=True, capture_output=True, timeout=120
+    )
 
 
 def has_created(client: Client, app: str, topology: list[bytes]) -> bool:
@@ -222,7 +235,8 @@ def move(program: Path, writer: Path, kafka: Kafka, work: Path, exports: bool) -
             client.run("produce jobs", stdin=f"old{n}\n")
     groups = work / "groups"
     if exports:
-        subprocess.run([program, "export-groups", sordini.data, "--output", groups], check=True)
+        command = "export-logs" if writer == program else "export-groups"
+        subprocess.run([program, command, sordini.data, "--output", groups], check=True)
     copy_segments([sordini.data, groups], kafka.data / "logs")
 
     with running(program, kafka) as client:
@@ -231,9 +245,7 @@ def move(program: Path, writer: Path, kafka: Kafka, work: Path, exports: bool) -
         found = client.groups()
         assert found == survivors, f"Kafka has {found}, expected {survivors}"
         if exports:
-            script = ["sh", groups / "finish.sh", "--broker", kafka.address]
-            path = f"{program.parent}:{os.environ['PATH']}"
-            subprocess.run(script, env=os.environ | {"PATH": path}, check=True, capture_output=True)
+            finish(program, groups, kafka)
         for group, kind in survivors.items():
             if exports or kind != "share":
                 assert client.position(group) == POSITION, group
@@ -257,16 +269,142 @@ def java_consumer(kafka: Kafka, group: str) -> str:
     return subprocess.run(command, check=True, text=True, capture_output=True).stdout
 
 
+class Node(Sordini):
+    """One of three nodes, whose client ports are followed by their peer ports."""
+
+    def __init__(self, program: Path, work: Path, port: int, node: int) -> None:
+        keys = [*SETTINGS, *WITH_ACLS, "log.retention.ms=-1"]
+        super().__init__(f"node {node}", work / str(node), port + node - 1, str(program), keys)
+        peers = ",".join(f"{n}@127.0.0.1:{port + 2 + n}" for n in (1, 2, 3))
+        self.membership = ["--node", str(node), "--peers", peers]
+
+    def command(self) -> list[str]:
+        return [*super().command(), *self.membership]
+
+
+def kafka_nodes(jars: Path, work: Path, port: int) -> list[Kafka]:
+    """Two brokers, of which the first is the controller. Retention acts at once."""
+    keys = [*SETTINGS, *KAFKA_SETTINGS, *WITH_ACLS, "offsets.topic.replication.factor=2"]
+    keys += ["log.retention.check.interval.ms=200", "log.initial.task.delay.ms=0"]
+    second = ["process.roles=broker", "node.id=2", f"listeners=PLAINTEXT://127.0.0.1:{port + 2}"]
+    second.append(f"controller.quorum.voters=1@127.0.0.1:{port + 1}")
+    return [
+        SmallKafka("Kafka 1", work / "kafka1", port, jars, keys),
+        SmallKafka("Kafka 2", work / "kafka2", port + 2, jars, keys + second),
+    ]
+
+
+@contextmanager
+def all_running(program: Path, nodes: list[Any]) -> Iterator[Client]:
+    """The first node stops last."""
+    with ExitStack() as stack, ThreadPoolExecutor() as pool:
+        for node in nodes:
+            stack.callback(node.stop)
+        list(pool.map(lambda node: node.start(), nodes))
+        client = Client(program, nodes[0])
+        until("all nodes", lambda: client.json("health")["brokers"] == len(nodes))
+        yield client
+
+
+def rotate_leaders(client: Client, topic: str) -> None:
+    """Makes each partition's second replica its leader."""
+
+    def partitions() -> Any:  # noqa: ANN401
+        return client.json("topic describe", topic)["partitions"]
+
+    until("a full ISR", lambda: all(len(p["in_sync"]) == len(p["replicas"]) for p in partitions()))
+    orders = [[*p["replicas"][1:], p["replicas"][0]] for p in partitions()]
+    moves = [f"{topic}-{n}={','.join(map(str, order))}" for n, order in enumerate(orders)]
+    client.run("reassignment start", *moves)
+    until("the new order", lambda: [p["replicas"] for p in partitions()] == orders)
+    client.run(f"cluster elect --topic {topic}")
+    until("the new leaders", lambda: all(p["leader"] == p["replicas"][0] for p in partitions()))
+
+
+def write_old(client: Client, topic: str, values: range) -> None:
+    """Kafka's default retention would delete these."""
+    records = ({"key": str(n), "value": str(n), "timestamp": 1_000_000_000_000} for n in values)
+    client.run(f"produce {topic} --json", stdin="\n".join(map(json.dumps, records)))
+
+
+def move_cluster(program: Path, jars: Path, work: Path, port: int) -> None:
+    """Three nodes, of which one is behind, become two of Kafka's."""
+    work.mkdir()
+    nodes = [Node(program, work, port + 3, node) for node in (1, 2, 3)]
+    kafkas, definitions = kafka_nodes(jars, work, port), work / "definitions.json"
+    with all_running(program, nodes) as client:
+        client.run("topic create archive -p 3 --config flush=relaxed")
+        client.run("topic create state --config cleanup.policy=compact")
+        client.run("topic create brief --config retention.ms=1h")
+        client.run("acl add alice read --topic archive --group billing")
+        client.run("quota set --user alice consumer_byte_rate=1MiB")
+        client.run("group config billing --set consumer.session.timeout.ms=50s")
+        client.run("group reset billing --topic archive --to 0 --execute")
+        # The leader epochs in these logs are beyond those of the new Kafka.
+        for first in range(0, 50, 10):
+            write_old(client, "archive", range(first, first + 10))
+            rotate_leaders(client, "archive")
+        nodes[2].stop()
+        write_old(client, "archive", range(50, 60))
+        write_old(client, "state", range(3))
+        write_old(client, "brief", range(3))
+        client.run("group reset billing --to -1 --execute")
+        records = sorted(client.run("consume archive state --json").splitlines())
+        definitions.write_text(client.run("definitions export"))
+    for kafka in kafkas:
+        kafka.prepare()
+    with all_running(program, kafkas) as client:
+        client.run("definitions apply --internal-topics --replicas 2 --yes", str(definitions))
+        until("the partitions", lambda: client.json("cluster")["partitions"]["incomplete"] == 0)
+    logs = work / "logs"
+    subprocess.run([program, "export-logs", *(n.data for n in nodes), "-o", logs], check=True)
+    for kafka in kafkas:
+        copy_segments([logs], kafka.data / "logs")
+
+    with all_running(program, kafkas) as client:
+        finish(program, logs, kafkas[0])
+        until("Kafka's retention", lambda: client.run("consume brief") == "")
+        ours, theirs = (
+            json.loads(definitions.read_text()),
+            json.loads(client.run("definitions export")),
+        )
+        del ours["topics"]["archive"]["configs"]["flush"]
+        for topic in ours["topics"].values():
+            topic["replicas"] = 2
+        for part in ["topics", "group_configs", "acls", "quotas"]:
+            assert ours[part] and ours[part] == theirs[part], f"Kafka has {theirs[part]}"
+        assert client.json("group list")[0]["lag"] == 3
+        # Each replica serves all records, and follows new ones.
+        for first in (100, 110, 120):
+            found = client.run("consume archive state --json").splitlines()
+            assert set(records) <= set(found) and len(found) == len(records) + first - 100
+            write_old(client, "archive", range(first, first + 10))
+            rotate_leaders(client, "archive")
+        # A move to a stopped broker stays in progress.
+        client.run("reassignment start brief-0=1")
+        kafkas[1].stop()
+        client.run("reassignment start brief-0=1,2 --no-wait")
+        assert client.json("reassignment list")[0]["adding"] == [2]
+        client.run("reassignment cancel --yes")
+        assert client.json("reassignment list") == []
+    print(f"two Kafka nodes have the {len(records)} records and the definitions of a cluster")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--program", type=Path, required=True, help="a binary named sordini")
     parser.add_argument("--previous", type=Path, help="also move a directory of this release")
     parser.add_argument("--jars", type=Path, default=HERE.parents[1] / "target/peers/kafka-jars")
-    parser.add_argument("--port", type=int, default=19400, help="the first of three ports")
+    parser.add_argument("--port", type=int, default=19400, help="the first of nine ports")
+    parser.add_argument("--only-cluster", action="store_true", help="skip the single brokers")
     args = parser.parse_args()
     program, work = args.program.resolve(), Path(tempfile.mkdtemp(prefix="way-back-"))
     print(f"directories and logs are in {work}, and stay there after a failure", flush=True)
     fetch_kafka(args.jars)
+    move_cluster(program, args.jars, work / "cluster", args.port)
+    if args.only_cluster:
+        shutil.rmtree(work)
+        return
 
     sordini = Sordini("Sordini", work / "counts", args.port + 2, str(program), SETTINGS)
     with running(program, sordini) as client:

@@ -34,7 +34,7 @@ pub struct Partition {
     pub is_internal: bool,
     pub has_leader: bool,
     /// Of its largest replica.
-    bytes: u64,
+    pub bytes: u64,
     /// It is pinned while it has no leader or is being reassigned.
     pub layout: Layout,
 }
@@ -51,12 +51,22 @@ pub struct Move {
     pub index: i32,
     pub from: Vec<NodeId>,
     pub to: Vec<NodeId>,
-    bytes: u64,
+    /// Of one replica.
+    pub bytes: u64,
 }
 
 impl Move {
+    pub fn place(&self) -> Place {
+        (self.topic.clone(), self.index)
+    }
+
+    /// The nodes that get a copy.
+    pub fn added(&self) -> impl Iterator<Item = NodeId> {
+        self.to.iter().copied().filter(|node| !self.from.contains(node))
+    }
+
     pub fn bytes_to_copy(&self) -> u64 {
-        self.bytes * self.to.iter().filter(|node| !self.from.contains(node)).count() as u64
+        self.bytes * self.added().count() as u64
     }
 }
 
@@ -66,7 +76,14 @@ impl Survey {
         let until = Instant::now() + ELECTION_WAIT.min(timeout);
         loop {
             let survey = cluster.with_retries(timeout, Survey::read)?;
-            if survey.partitions.iter().all(|p| p.has_leader) || Instant::now() >= until {
+            let is_up = |id: &&NodeId| {
+                survey.nodes.iter().any(|node| node.id == **id && node.role != Role::Down)
+            };
+            let is_electing = |Partition { has_leader, layout, .. }: &Partition| {
+                !has_leader
+                    && 2 * layout.replicas.iter().filter(is_up).count() > layout.replicas.len()
+            };
+            if !survey.partitions.iter().any(is_electing) || Instant::now() >= until {
                 return Ok(survey);
             }
             std::thread::sleep(RETRY_BACKOFF);
@@ -130,10 +147,23 @@ impl Survey {
 }
 
 /// None if the node does not respond.
-fn log_dirs(cluster: &mut Cluster, node: NodeId) -> Option<DescribeLogDirsResponse> {
+pub fn log_dirs(cluster: &mut Cluster, node: NodeId) -> Option<DescribeLogDirsResponse> {
     let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
     let response = cluster.broker(node.0).and_then(|broker| broker.call(&request));
     response.inspect_err(|_| cluster.disconnect(node.0)).ok()
+}
+
+/// The size of each replica on a node; nothing if it does not respond.
+pub fn sizes(cluster: &mut Cluster, node: NodeId) -> BTreeMap<Place, u64> {
+    let topics = log_dirs(cluster, node).into_iter().flat_map(|dirs| dirs.results);
+    let mut sizes = BTreeMap::new();
+    for topic in topics.flat_map(|dir| dir.topics) {
+        for one in topic.partitions {
+            let size = one.partition_size.try_into().unwrap_or(0);
+            sizes.insert((topic.name.clone(), one.partition_index), size);
+        }
+    }
+    sizes
 }
 
 /// The nodes of the cluster, running or not: each has a replica of the metadata log.

@@ -55,6 +55,8 @@ pub struct Survey {
 pub struct Node {
     /// None if it is down.
     pub address: Option<String>,
+    /// Where it was last, if it is down.
+    pub last_address: Option<String>,
     pub rack: Option<String>,
     /// Its role in the metadata quorum.
     pub role: &'static str,
@@ -235,12 +237,17 @@ impl Survey {
     }
 
     fn add_brokers(&mut self, connection: &mut Connection) -> Result<()> {
-        let described = connection.call(&DescribeClusterRequest::default())?;
+        let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
+        let described = connection.call(&request)?;
         check_code(described.error_code, described.error_message.as_deref(), operation)?;
         self.cluster_id = described.cluster_id.to_string();
         for broker in &described.brokers {
             let node = self.nodes.entry(broker.broker_id).or_default();
-            node.address = Some(format!("{}:{}", broker.host, broker.port));
+            let address = format!("{}:{}", broker.host, broker.port);
+            match broker.is_fenced {
+                false => node.address = Some(address),
+                true => node.last_address = (!broker.host.is_empty()).then_some(address),
+            }
             node.rack = broker.rack.as_deref().map(str::to_owned);
         }
         Ok(())

@@ -1,0 +1,240 @@
+//! `sordini definitions apply`: compares a file with a cluster, and adds what is missing.
+
+use super::{Configs, Definitions, acls, values};
+use crate::cli::BrokerArg;
+use crate::cluster::features::is_sordini;
+use crate::confirm::Confirm;
+use crate::group::config::DYNAMIC_GROUP_CONFIG;
+use crate::output::{Progress, combine_errors, count, listing, visible};
+use crate::quota::{self, Quota};
+use crate::topic::SOURCE_TOPIC;
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use serde_json::{Value, json};
+use sordini_client::admin::{self, ConfigResource, NewTopic};
+use sordini_client::{Cluster, Str, check_code};
+use sordini_core::config::table;
+use sordini_core::metadata::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
+use sordini_wire::message::create_acls::{AclCreation, CreateAclsRequest};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+pub const EXAMPLES: &str = "\
+Examples:
+  sordini definitions apply definitions.json --dry-run
+  sordini definitions apply definitions.json --replicas 1 --yes
+
+It can be repeated. On Kafka, it skips and names the configs that only Sordini has, and those of
+tiered storage. The ACLs come last, since they may lock you out.";
+
+/// `sordini definitions apply`
+#[derive(Args, Debug)]
+pub struct ApplyArgs {
+    /// A file that `definitions export` has written
+    file: PathBuf,
+    /// Replication factor of the topics that are created [default: as in the file]
+    #[arg(long, short, visible_alias = "replication-factor", value_name = "N")]
+    replicas: Option<i16>,
+    /// Also create the coordinators' topics, and insist on their partition counts, as copying
+    /// segments requires
+    #[arg(long)]
+    internal_topics: bool,
+    #[command(flatten)]
+    confirm: Confirm,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    broker: BrokerArg,
+}
+
+enum Change {
+    CreateTopic(NewTopic),
+    /// The first lookup of a coordinator creates its topic.
+    CreateInternal(&'static str),
+    ConfigureTopic(String, Configs),
+    ConfigureGroup(String, Configs),
+    Quota(Quota),
+    Acl(AclCreation),
+}
+
+/// Runs the command.
+pub fn run(args: &ApplyArgs) -> Result<()> {
+    let file = serde_json::from_str::<Definitions>(&sordini_client::text::read(&args.file)?);
+    let mut file = file.with_context(|| format!("in {}", args.file.display()))?;
+    let (cluster, wait) = (&mut args.broker.connect()?, args.broker.timeout());
+    if !is_sordini(cluster)? {
+        file.drop_what_kafka_lacks();
+    }
+    let left_out = std::mem::take(&mut file.left_out);
+    let changes = plan(cluster, file, args)?;
+    let rows = changes.iter().map(Change::row).collect::<Result<Vec<_>>>()?;
+    listing(args.json, &["change", "name", "values"], &rows)?;
+    left_out.iter().for_each(|what| eprintln!("left out: {}", visible(what)));
+    let what = count(changes.len() as u64, "change");
+    if !changes.is_empty() && !args.confirm.to(&format!("make {what}"))? {
+        return Ok(());
+    }
+    let (mut progress, mut errors) =
+        (Progress::pieces(changes.len() as u64, "changes"), Vec::new());
+    let (rules, others): (Vec<&Change>, Vec<&Change>) =
+        changes.iter().partition(|change| matches!(change, Change::Acl(_)));
+    for (change, done) in others.into_iter().zip(1..) {
+        errors.extend(change.make(cluster, wait).err());
+        progress.set(done);
+    }
+    drop(progress);
+    // Together, so that the first does not lock this client out of adding the others.
+    let creations = Vec::from_iter(rules.into_iter().filter_map(Change::acl));
+    for some in creations.chunks(ACLS_PER_REQUEST) {
+        let request = CreateAclsRequest { creations: some.to_vec(), ..Default::default() };
+        for (result, acl) in cluster.call_controller(&request)?.results.iter().zip(some) {
+            let acl = crate::acl::sentence(acl.clone())?;
+            let what = || format!("add the ACL \"{acl}\"");
+            errors
+                .extend(check_code(result.error_code, result.error_message.as_deref(), what).err());
+        }
+    }
+    eprintln!("made {} of {what}", changes.len() - errors.len());
+    combine_errors(errors)
+}
+
+const ACLS_PER_REQUEST: usize = 1000;
+
+impl Definitions {
+    fn drop_what_kafka_lacks(&mut self) {
+        let is_foreign = |key: &str| {
+            table::topic(key).is_some_and(table::Row::ours)
+                || ["errors.deadletterqueue.", "remote.", "local."]
+                    .iter()
+                    .any(|p| key.starts_with(p))
+        };
+        let topics =
+            self.topics.iter_mut().map(|(name, topic)| ("topic", name, &mut topic.configs));
+        let groups = self.group_configs.iter_mut().map(|(name, configs)| ("group", name, configs));
+        for (kind, name, configs) in topics.chain(groups) {
+            for (key, value) in configs.extract_if(.., |key, _| is_foreign(key)) {
+                self.left_out.push(format!("{key}={value} of the {kind} {name}"));
+            }
+        }
+    }
+}
+
+/// Fails before anything is changed if the file cannot be met.
+fn plan(cluster: &mut Cluster, file: Definitions, args: &ApplyArgs) -> Result<Vec<Change>> {
+    let counts = admin::describe_topics(cluster)?.into_iter();
+    let counts =
+        BTreeMap::from_iter(counts.map(|t| (t.name.to_string(), t.partitions.len() as i32)));
+    let (node, nodes) = cluster.nodes().map(|all| (all.keys().next().copied(), all.len()))?;
+    let mut changes = Vec::new();
+    for (name, topic) in file.topics {
+        let (mut configs, wanted) = (topic.configs, topic.partitions);
+        let Some(found) = counts.get(&name) else {
+            let replicas = args.replicas.unwrap_or(topic.replicas);
+            ensure!(
+                replicas as usize <= nodes,
+                "{name} needs {replicas} brokers, and {nodes} are up; start more, or use --replicas"
+            );
+            let new = NewTopic::new(name).partitions(wanted).replication_factor(replicas);
+            let new = configs.into_iter().fold(new, |new, (key, value)| new.config(key, value));
+            changes.push(Change::CreateTopic(new));
+            continue;
+        };
+        ensure!(*found == wanted, "{name} has {found} partitions here, and {wanted} in the file");
+        let own = admin::describe_configs(cluster, &name, None)?;
+        let own = values(own, |one| one.config_source == SOURCE_TOPIC);
+        configs.retain(|key, value| own.get(key) != Some(&*value));
+        changes.extend((!configs.is_empty()).then(|| Change::ConfigureTopic(name, configs)));
+    }
+    let internal = [
+        (OFFSETS_TOPIC, "offsets.topic.num.partitions"),
+        (TRANSACTION_TOPIC, "transaction.state.log.num.partitions"),
+    ];
+    for (name, key) in internal.into_iter().filter(|_| args.internal_topics) {
+        let Some(wanted) = file.internal_topics.get(name) else { continue };
+        let broker = ConfigResource::Broker(node.context("no broker is up")?);
+        let set = values(broker.describe(cluster, Some(vec![Str::of(key)]))?, |_| true);
+        let found = counts.get(name).copied().or_else(|| set.get(key)?.parse().ok());
+        ensure!(
+            found == Some(*wanted),
+            "{name} needs {wanted} partitions: start a new cluster with {key}={wanted}"
+        );
+        changes.extend((!counts.contains_key(name)).then_some(Change::CreateInternal(name)));
+    }
+    for (name, mut configs) in file.group_configs {
+        let own = admin::describe_group_configs(cluster, &name)?;
+        let own = values(own, |one| one.config_source == DYNAMIC_GROUP_CONFIG);
+        configs.retain(|key, value| own.get(key) != Some(&*value));
+        changes.extend((!configs.is_empty()).then(|| Change::ConfigureGroup(name, configs)));
+    }
+    let quotas = quota::all(cluster)?;
+    for mut quota in file.quotas {
+        let own = quotas.iter().find(|own| own.entity == quota.entity);
+        quota
+            .quotas
+            .retain(|key, value| own.is_none_or(|own| own.quotas.get(key) != Some(&*value)));
+        changes.extend((!quota.quotas.is_empty()).then_some(Change::Quota(quota)));
+    }
+    if !file.acls.is_empty() {
+        let mut own = acls(cluster)?.context(
+            "the file has ACLs, and this cluster would enforce none; set authorizer.class.name, \
+             or remove them from the file",
+        )?;
+        own.sort();
+        for acl in file.acls.iter().filter(|acl| own.binary_search(acl).is_err()) {
+            changes.push(Change::Acl(acl.encode()?));
+        }
+    }
+    Ok(changes)
+}
+
+impl Change {
+    fn acl(&self) -> Option<AclCreation> {
+        if let Change::Acl(acl) = self { Some(acl.clone()) } else { None }
+    }
+
+    fn row(&self) -> Result<Value> {
+        let (change, name, values) = match self {
+            Change::CreateTopic(topic) => {
+                let mut values =
+                    json!({ "partitions": topic.partitions, "replicas": topic.replication_factor });
+                topic.configs.iter().for_each(|(key, value)| values[key] = json!(value));
+                ("create topic", json!(topic.name), values)
+            }
+            Change::CreateInternal(name) => ("create topic", json!(name), Value::Null),
+            Change::ConfigureTopic(name, configs) => {
+                ("configure topic", json!(name), json!(configs))
+            }
+            Change::ConfigureGroup(name, configs) => {
+                ("configure group", json!(name), json!(configs))
+            }
+            Change::Quota(quota) => ("set quota", json!(quota.entity), json!(quota.quotas)),
+            Change::Acl(acl) => ("add ACL", json!(crate::acl::sentence(acl.clone())?), Value::Null),
+        };
+        Ok(json!({ "change": change, "name": name, "values": values }))
+    }
+
+    fn make(&self, cluster: &mut Cluster, wait: Duration) -> Result<()> {
+        fn pairs(configs: &Configs) -> impl Iterator<Item = (&str, Option<&str>)> {
+            configs.iter().map(|(key, value)| (key.as_str(), Some(value.as_str())))
+        }
+        cluster.with_retries(wait, |cluster| match self {
+            Change::CreateTopic(topic) => admin::create_topic(cluster, topic).map(drop),
+            Change::CreateInternal(name) => {
+                let keys = [Str::of("sordini")].into();
+                let nothing = |_: &mut _, _| Ok(Vec::<(Str, Result<()>)>::new());
+                match *name == OFFSETS_TOPIC {
+                    true => cluster.call_coordinators(keys, wait, nothing).map(drop),
+                    false => cluster.call_transaction_coordinators(keys, wait, nothing).map(drop),
+                }
+            }
+            Change::ConfigureTopic(name, all) => admin::alter_configs(cluster, name, pairs(all)),
+            Change::ConfigureGroup(name, all) => {
+                admin::alter_group_configs(cluster, name, pairs(all))
+            }
+            Change::Quota(quota) => quota.alter(cluster, false),
+            Change::Acl(_) => unreachable!("ACLs are added together"),
+        })
+    }
+}

@@ -1,0 +1,248 @@
+//! A client of a schema registry with Confluent's HTTP API, configured as Confluent's clients are.
+
+#[cfg_attr(not(feature = "http"), path = "registry/absent.rs")]
+mod convert;
+
+use crate::connect::{ClientArgs, variable};
+use anyhow::{Context, Result, bail, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use clap::Args;
+pub use convert::Converter;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value;
+use sordini_broker::TlsConnector;
+use sordini_client::client_properties::{self, Properties};
+use sordini_client::{Credentials, RETRY_BACKOFF, Security};
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+use ureq::Agent;
+use ureq::http::{Request, Uri};
+use ureq::unversioned::resolver::DefaultResolver;
+use ureq::unversioned::transport::{Connector, TcpConnector};
+
+/// The property that has the URLs.
+pub const URL: &str = "schema.registry.url";
+const URL_VARIABLE: &str = "SORDINI_REGISTRY";
+/// The keys below may also begin with this, and so may any `ssl.*` key.
+const PREFIX: &str = "schema.registry.";
+const USER_INFO: &str = "basic.auth.user.info";
+const SOURCE: &str = "basic.auth.credentials.source";
+const TOKEN: &str = "bearer.auth.token";
+
+const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+const RESPONSE_BYTES_MAX: u64 = 64 << 20;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The registry retries a change for 20 s, and may wait for a worker before.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// Whether a client property is one of the registry's.
+pub fn is_supported(key: &str) -> bool {
+    let own = key.strip_prefix(PREFIX);
+    key == URL
+        || [USER_INFO, SOURCE, TOKEN].contains(&own.unwrap_or(key))
+        || own.is_some_and(|key| key.starts_with("ssl.") && client_properties::is_supported(key))
+}
+
+/// Which registry to use.
+#[derive(Args, Clone, Debug)]
+pub struct RegistryArg {
+    /// URLs of the schema registry, separated by commas; `sordini schema --help` has its
+    /// credentials [default: $SORDINI_REGISTRY, -X schema.registry.url]
+    #[arg(long, value_name = "URL")]
+    pub registry: Option<String>,
+}
+
+/// A response with an error status.
+#[derive(Debug, thiserror::Error)]
+#[error("{message} (HTTP {status})")]
+pub struct Refused {
+    pub status: u16,
+    message: String,
+}
+
+/// A registry, on one or several nodes.
+pub struct Registry {
+    agent: Agent,
+    /// The one that responded last is first.
+    urls: Vec<String>,
+    authorization: Option<String>,
+    timeout: Duration,
+}
+
+impl RegistryArg {
+    /// Reads the settings; nothing is sent yet.
+    pub fn open(&self, client: &ClientArgs, names_brokers: bool) -> Result<Registry> {
+        let named = self.registry.clone().or_else(|| variable(URL_VARIABLE));
+        let all = client.merged(names_brokers || named.is_some())?;
+        let urls = self.registry.clone().or_else(|| client.given(URL)).or(named);
+        let urls = urls.or_else(|| all.get(URL).cloned()).context(
+            "no schema registry is known; give the --http address of a node as --registry URL, or \
+             set SORDINI_REGISTRY",
+        )?;
+        Registry::new(&urls, &all, client.timeout())
+    }
+}
+
+/// Splits URLs at commas, and checks them.
+pub fn urls(text: &str) -> Result<Vec<Uri>> {
+    let parse = |url: &str| {
+        let uri = url.trim().parse::<Uri>().ok();
+        let uri = uri.filter(|uri| matches!(uri.scheme_str(), Some("http" | "https")));
+        let uri = uri.context("expected a URL such as http://127.0.0.1:8081")?;
+        let has_login = uri.authority().is_some_and(|host| host.as_str().contains('@'));
+        ensure!(!has_login, "give the credentials as -X {USER_INFO}=NAME:PASSWORD, not in the URL");
+        Ok(uri)
+    };
+    text.split(',').map(parse).collect()
+}
+
+impl Registry {
+    /// A client for these URLs, with the credentials and TLS settings among `all`.
+    pub fn new(text: &str, all: &Properties, timeout: Duration) -> Result<Registry> {
+        let uris = urls(text)?;
+        let tls = match uris.iter().any(|uri| uri.scheme_str() == Some("https")) {
+            true => Ok(tls_settings(all)?.tls().expect("the protocol is SSL").clone()),
+            false => Err("the URL has no TLS".to_owned()),
+        };
+        let connector = ().chain(TcpConnector::default()).chain(TlsConnector(tls));
+        // A redirect could take the credentials elsewhere.
+        let config = Agent::config_builder()
+            .proxy(None)
+            .max_redirects(0)
+            .timeout_connect(Some(CONNECT_TIMEOUT))
+            .timeout_global(Some(RESPONSE_TIMEOUT))
+            .http_status_as_error(false)
+            .user_agent(concat!("sordini/", env!("CARGO_PKG_VERSION")));
+        Ok(Registry {
+            agent: Agent::with_parts(config.build(), connector, DefaultResolver::default()),
+            authorization: authorization(all, &uris)?,
+            urls: uris.iter().map(|uri| uri.to_string().trim_end_matches('/').into()).collect(),
+            timeout,
+        })
+    }
+
+    /// The JSON at a path.
+    pub fn get(&mut self, path: &str) -> Result<Value> {
+        self.call("GET", path, None)
+    }
+
+    /// Sends a request, and parses the response.
+    pub fn call(&mut self, method: &str, path: &str, body: Option<&Value>) -> Result<Value> {
+        let response = serde_json::from_slice(&self.exchange(method, path, body)?);
+        response.with_context(|| format!("{} is not a schema registry", self.urls[0]))
+    }
+
+    /// Tries each URL in turn, until the timeout. A deletion is repeated only if it was not sent.
+    pub fn exchange(&mut self, method: &str, path: &str, body: Option<&Value>) -> Result<Vec<u8>> {
+        let (deadline, mut attempts) = (Instant::now() + self.timeout, 0);
+        loop {
+            let error = match self.attempt(method, path, body) {
+                Ok(response) => return Ok(response),
+                Err(error) => error,
+            };
+            let may_pass = match (error.downcast_ref::<ureq::Error>(), error.downcast_ref()) {
+                (Some(ureq::Error::Io(cause)), _) => {
+                    use std::io::ErrorKind::{ConnectionRefused, InvalidData, Other};
+                    // The last two are failures of TLS.
+                    let is_repeatable = method != "DELETE" || cause.kind() == ConnectionRefused;
+                    is_repeatable && ![InvalidData, Other].contains(&cause.kind())
+                }
+                (Some(ureq::Error::Timeout(ureq::Timeout::Connect)), _) => true,
+                (Some(ureq::Error::ConnectionFailed | ureq::Error::HostNotFound), _) => true,
+                (_, Some(Refused { status: 503, .. })) => true,
+                _ => false,
+            };
+            attempts += 1;
+            if !may_pass || attempts >= self.urls.len() && Instant::now() >= deadline {
+                return Err(error);
+            }
+            self.urls.rotate_left(1);
+            std::thread::sleep(RETRY_BACKOFF);
+        }
+    }
+
+    fn attempt(&self, method: &str, path: &str, body: Option<&Value>) -> Result<Vec<u8>> {
+        let url = &self.urls[0];
+        let mut request = Request::builder().method(method).uri(format!("{url}{path}"));
+        if let Some(authorization) = &self.authorization {
+            request = request.header("Authorization", authorization);
+        }
+        let response = match body.map(Value::to_string) {
+            Some(body) => self.agent.run(request.header("Content-Type", MEDIA_TYPE).body(body)?),
+            None => self.agent.run(request.body(())?),
+        };
+        let failed = || format!("no response from {url}; is that the --http address of a node?");
+        let mut response = response.with_context(failed)?;
+        let body = response.body_mut().with_config().limit(RESPONSE_BYTES_MAX).read_to_vec();
+        let (status, body) = (response.status(), body.with_context(failed)?);
+        if status.is_success() {
+            return Ok(body);
+        }
+        let said = serde_json::from_slice::<Value>(&body).unwrap_or_default();
+        let mut message = said["message"].as_str().unwrap_or("it refuses the request").to_owned();
+        if status == 401 {
+            message += &format!("; set -X {SOURCE}=SASL_INHERIT, or -X {USER_INFO}=NAME:PASSWORD");
+        }
+        bail!(Refused { status: status.as_u16(), message: format!("{url}: {message}") })
+    }
+}
+
+/// The brokers' `ssl.*` settings, under those of the registry.
+fn tls_settings(all: &Properties) -> Result<Security> {
+    let own = all
+        .iter()
+        .filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?.into(), value.clone())));
+    let own: Properties = own.collect();
+    let mut merged = all.clone();
+    client_properties::merge(&mut merged, &own);
+    merged.insert("security.protocol".into(), "SSL".into());
+    Security::from_properties(&merged).context("in the TLS settings for the registry")
+}
+
+fn authorization(all: &Properties, uris: &[Uri]) -> Result<Option<String>> {
+    let get =
+        |key: &str| all.get(&format!("{PREFIX}{key}")).or(all.get(key)).filter(|v| !v.is_empty());
+    let basic = |login: &str| format!("Basic {}", STANDARD.encode(login));
+    match get(SOURCE).map(String::as_str) {
+        Some("SASL_INHERIT") => {}
+        None | Some("USER_INFO") => {
+            let bearer = get(TOKEN).map(|token| format!("Bearer {token}"));
+            return Ok(bearer.or_else(|| get(USER_INFO).map(|login| basic(login))));
+        }
+        Some(other) => bail!("{SOURCE}={other}: expected USER_INFO or SASL_INHERIT"),
+    }
+    let is_protected = |uri: &Uri| {
+        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+        let is_local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        is_local || uri.scheme_str() == Some("https")
+    };
+    let security = Security::from_properties(all)?;
+    ensure!(
+        security.tls().is_none() || uris.iter().all(is_protected),
+        "{SOURCE}=SASL_INHERIT would send a SASL_SSL password without TLS; use an https:// URL"
+    );
+    match security.credentials() {
+        Some(Credentials::Password { user, password }) => {
+            Ok(Some(basic(&format!("{user}:{password}"))))
+        }
+        _ => bail!("{SOURCE}=SASL_INHERIT needs security.protocol=SASL_... and a password"),
+    }
+}
+
+/// A subject as a segment of a path.
+pub fn segment(subject: &str) -> String {
+    utf8_percent_encode(subject, NON_ALPHANUMERIC).to_string()
+}
+
+/// The path of `SUBJECT@VERSION`, or of the latest version of `SUBJECT`.
+pub fn version_path(text: &str) -> String {
+    let (subject, version) = split_version(text);
+    format!("/subjects/{}/versions/{}", segment(subject), version.unwrap_or("latest"))
+}
+
+/// `SUBJECT` or `SUBJECT@VERSION`. A subject may have an `@` of its own.
+pub fn split_version(text: &str) -> (&str, Option<&str>) {
+    let is_version = |(_, tail): &(&str, &str)| *tail == "latest" || tail.parse::<u32>().is_ok();
+    text.rsplit_once('@').filter(is_version).map_or((text, None), |(s, v)| (s, Some(v)))
+}
