@@ -56,6 +56,17 @@ pub struct ChunkBuilder {
     bytes: u64,
 }
 
+/// The footer and the batches of a chunk, if `object` is what was uploaded.
+pub fn open(chunk: &Chunk, object: &Bytes) -> Option<(Footer, Vec<Batch>)> {
+    let (footer, mut batches) =
+        (Footer::verify(chunk, object.get(chunk.bytes as usize..)?)?, Vec::new());
+    for block in &footer.blocks {
+        let at = block.at as usize;
+        batches.extend(block.verify(object.slice(at..at + block.len as usize))?);
+    }
+    Some((footer, batches))
+}
+
 impl Block {
     /// The batches, if `bytes` are those that were uploaded.
     pub fn verify(&self, bytes: Bytes) -> Option<Vec<Batch>> {

@@ -1,5 +1,7 @@
 //! Restores and forks from an object store, and the other tools on tiered topics.
 
+mod upkeep;
+
 use super::losses::{connect, transfer};
 use super::{check, ok, run};
 use crate::broker::Broker;

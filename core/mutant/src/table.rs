@@ -497,6 +497,32 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Sordini 98035f40",
     },
     Mutant {
+        id: "O20",
+        change: "a lost tail, point or chunk is never noticed",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
+        id: "O21",
+        change: "a recovery point that lacks a partition keeps the other parts of its transactions",
+        known_from: "any snapshot that skips what it cannot read",
+    },
+    Mutant {
+        id: "O22",
+        change: "one offline partition stops all recovery points",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
+        id: "O23",
+        change: "local segments are dropped without a look at their chunks",
+        known_from: "any cleanup that trusts an old confirmation",
+    },
+    Mutant { id: "O24", change: "small chunks are never merged", known_from: "Sordini 98035f40" },
+    Mutant {
+        id: "O25",
+        change: "a merged chunk has only the aborted transactions of its last part",
+        known_from: "any merge that rebuilds an index from one input",
+    },
+    Mutant {
         id: "O30",
         change: "read-ahead ignores the link to the store, and its requests time out",
         known_from: "Sordini's tiered storage on a link of 400 kB/s",

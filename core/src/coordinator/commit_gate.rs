@@ -3,9 +3,11 @@
 use super::Coordinators;
 use crate::base::Needs;
 use crate::context::TurnContext;
+use crate::metadata::Metadata;
 use crate::replicas::Replicas;
+use crate::txn::trace::Trace;
 use crate::txn::{Status, Transactions};
-use sordini_log::{LogId, Mono};
+use sordini_log::{LogId, Mono, Now, Offset};
 
 /// The pause only helps a backup to succeed. Its consistency rests on the count.
 #[derive(Clone, Debug, Default)]
@@ -44,6 +46,19 @@ impl Coordinators {
     pub(crate) fn commits_if_quiet(&self, log: LogId) -> Option<i64> {
         let (_, all) = self.transactions.runtime.loaded().find(|(loaded, _)| *loaded == log)?;
         (!is_committing(all)).then_some(self.commit_gate.commits)
+    }
+
+    /// The same, but a commit that is stuck does not count. With the commits since an offset.
+    pub(crate) fn trace_if_quiet(
+        &self,
+        metadata: &Metadata,
+        now: Now,
+        log: LogId,
+        since: Option<Offset>,
+    ) -> Option<(i64, Option<Trace>)> {
+        let (_, all) = self.transactions.runtime.loaded().find(|(loaded, _)| *loaded == log)?;
+        let trace = all.trace(now, since, &|place| metadata.log_at(place))?;
+        Some((self.commit_gate.commits, Some(trace)))
     }
 
     /// The log of each loaded transaction coordinator and whether it is writing commit markers, and

@@ -102,6 +102,7 @@ impl StateMachine for Transactions {
     const LOSS: &'static str = "ongoing transactions may be forgotten";
 
     fn replay(&mut self, batch: &Batch) {
+        self.advance_to(Offset(batch.base_offset() as u64));
         let Ok(records) = batch.records(REPLAY_BYTES_MAX) else { return };
         for record in records.flatten() {
             Transactions::replay(self, record.key, record.value);
@@ -475,14 +476,21 @@ impl Coordinators {
     ) {
         if loading == Loading::Finished {
             let log = self.transactions.runtime.get_mut(index).expect("it is loaded").log;
-            let end = replicas.partitions.get(&log).map_or(Offset(0), |partition| partition.end());
+            let partition = replicas.partitions.get(&log);
+            let end = partition.map_or(Offset(0), |partition| partition.end());
+            let compacted = partition.map_or(Offset(0), |p| {
+                replicas.metadata.compaction_of(p.topic, p.index).point.through.max(p.start())
+            });
             self.with_transactions(
                 controller,
                 replicas,
                 local,
                 ctx,
                 index,
-                |transactions, turn| transactions.open(turn, end),
+                |transactions, turn| {
+                    transactions.note_loaded(turn.now.mono, compacted);
+                    transactions.open(turn, end)
+                },
             );
         }
     }

@@ -301,6 +301,14 @@ impl Metadata {
         self.remote.manifests.iter().map(|(place, manifest)| (*place, manifest))
     }
 
+    /// Those from this partition on.
+    pub(crate) fn manifests_from(
+        &self,
+        first: PartitionId,
+    ) -> impl Iterator<Item = (PartitionId, &Manifest)> {
+        self.remote.manifests.range(first..).map(|(place, manifest)| (*place, manifest))
+    }
+
     /// Whether an update can be applied. It may be a duplicate, late, or from a deposed leader.
     pub fn accepts(&self, update: &Update) -> bool {
         match self.manifest(update.place) {

@@ -72,20 +72,25 @@ impl Node {
         from: NodeId,
         message: CutMessage,
     ) {
-        if self.local.stage != Stage::Serving || !self.local.config.remote.is_writable() {
+        if self.local.stage != Stage::Serving {
             return;
         }
-        let (gate, mut commits) = (self.coordinators.commit_gate(), None);
+        let (gate, mut quiet) = (self.coordinators.commit_gate(), None);
         match message.body {
             CutBody::Pause { ms } => {
                 gate.pause_for_cut(message.cut, ctx.now.mono.after_ms(ms));
-                commits = self.coordinators.commits_if_quiet(message.log);
+                quiet = self.coordinators.commits_if_quiet(message.log).map(|count| (count, None));
+            }
+            CutBody::Trace { ms, since, seen } if self.replicas.metadata.end() >= seen => {
+                gate.pause_for_cut(message.cut, ctx.now.mono.after_ms(ms));
+                let metadata = &self.replicas.metadata;
+                quiet = self.coordinators.trace_if_quiet(metadata, ctx.now, message.log, since);
             }
             CutBody::Resume => gate.pause_for_cut(message.cut, ctx.now.mono),
             _ => {}
         }
         let (Lent { tiering, replicas, .. }, mut cx) = self.lend(ctx);
-        tiering.cuts.on_message(replicas, &mut cx, from, message, commits);
+        tiering.on_cut_message(replicas, &mut cx, from, message, quiet);
     }
 
     /// Whether this is a compaction that would spoil the running cut. Its leader repeats it.

@@ -181,6 +181,13 @@ impl Producers {
         }
     }
 
+    /// The producers that may have ended a transaction with records from this offset on.
+    pub(crate) fn transactional_since(&self, from: Offset) -> impl Iterator<Item = i64> {
+        let is_recent = move |p: &Producer| p.batches.last().is_none_or(|last| last.base >= from);
+        let all = self.by_id.iter().filter(move |(_, p)| p.coordinator_epoch >= 0 && is_recent(p));
+        all.map(|(id, _)| *id)
+    }
+
     /// Whether a remembered batch of a producer begins below this offset.
     pub(crate) fn has_batch_below(&self, id: i64, offset: Offset) -> bool {
         self.by_id.get(&id).and_then(|p| p.batches.first()).is_some_and(|b| b.base < offset)

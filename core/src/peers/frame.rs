@@ -410,7 +410,7 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
         }
         6 => Frame::Transaction(transaction(bytes)?),
         30 => Frame::Query(query(bytes)?),
-        cut::KIND => Frame::Cut(Box::new(cut::read(bytes)?)),
+        cut::KIND | cut::LEVEL_4_KIND => Frame::Cut(Box::new(cut::read(bytes)?)),
         unclean::KIND => Frame::Unclean(unclean::read(bytes)?),
         store::KIND => Frame::Store(store::read(bytes)?),
         kind @ (50..=59 | cluster::LED_VERSION) => cluster::read(kind, bytes)?,

@@ -19,6 +19,7 @@ pub mod end;
 pub mod messages;
 pub mod outcomes;
 pub mod saved;
+pub mod trace;
 
 #[cfg(test)]
 mod tests;
@@ -176,6 +177,8 @@ struct Transaction {
     last_epoch: i16,
     /// The log holds its last record once it is committed up to here.
     through: Offset,
+    /// The position of that record, as [`trace`] counts it.
+    changed_at: Offset,
     /// When it is aborted, if it is open.
     due: Option<Mono>,
     /// While it ends: the partitions that may lack their marker, and when each was told last.
@@ -213,7 +216,8 @@ impl Transactions {
         }
     }
 
-    fn insert(&mut self, id: Str, transaction: Transaction) {
+    fn insert(&mut self, id: Str, mut transaction: Transaction) {
+        transaction.changed_at = self.decisions.history.position;
         self.decisions.note(&id, &transaction.saved);
         self.memory += transaction.saved.memory(&id);
         let before = self.by_id.insert(id.clone(), transaction);
@@ -252,6 +256,7 @@ impl Transactions {
 
     /// The log was read to its `end`: open transactions go on, and those that were ending end.
     pub fn open(&mut self, turn: &mut Turn<'_>, end: Offset) {
+        self.advance_to(end);
         self.forget_if(turn, |all| all.is_doubtful && all.saved.is_at_rest());
         for (id, transaction) in &mut self.by_id {
             transaction.through = end;
@@ -405,6 +410,7 @@ impl Transactions {
 
     /// The records of this step are in the log, which ends at `end` now.
     pub fn appended(&mut self, end: Offset) {
+        self.advance_to(end);
         for id in self.changed.drain(..) {
             match self.by_id.get_mut(&id) {
                 Some(transaction) => transaction.through = end,
@@ -479,6 +485,7 @@ impl Transaction {
             saved,
             last_epoch: NONE,
             through: Offset(0),
+            changed_at: Offset(0),
             due: None,
             unmarked: BTreeMap::new(),
             is_doubtful: false,

@@ -5,6 +5,7 @@
 
 use super::messages::{End, Marker, Place};
 use super::saved::Saved;
+use super::trace::{Commit, History};
 use super::{OWN_EPOCHS, Producer, Status, Transactions};
 use sordini_btree::BTreeMap;
 use sordini_wire::primitive::Str;
@@ -40,26 +41,57 @@ pub enum Outcome {
 /// The last marker that was decided for each partition, by transactional id.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Decisions {
-    by_id: BTreeMap<Str, BTreeMap<Place, Marker>>,
+    by_id: BTreeMap<Str, BTreeMap<Place, Decided>>,
     markers: usize,
+    pub history: History,
+}
+
+#[derive(Clone, Debug)]
+struct Decided {
+    marker: Marker,
+    /// It differs from the marker if that aborts.
+    commit: Option<Commit>,
 }
 
 impl Decisions {
     /// Records the decision in a state, if it has one.
     pub fn note(&mut self, id: &Str, saved: &Saved) {
-        if saved.status.is_ending() {
-            let markers = self.by_id.entry(id.clone()).or_default();
-            self.markers -= markers.len();
-            if markers.len() > MARKERS_MAX {
-                markers.clear();
-            }
-            markers.extend(saved.partitions.iter().map(|place| (place.clone(), saved.marker())));
-            self.markers += markers.len();
+        if !saved.status.is_ending() {
+            return;
         }
+        if self.by_id.get(id).is_some_and(|markers| markers.len() > MARKERS_MAX) {
+            self.forget(id);
+        }
+        let (markers, marker) = (self.by_id.entry(id.clone()).or_default(), saved.marker());
+        let commit = Commit { producer_id: saved.producer.id, at: self.history.position };
+        self.markers -= markers.len();
+        for place in &saved.partitions {
+            let first = Decided { marker: marker.clone(), commit: None };
+            let decided = markers.entry(place.clone()).or_insert(first);
+            decided.marker = marker.clone();
+            if marker.commits
+                && let Some(earlier) = decided.commit.replace(commit)
+                && earlier.producer_id != commit.producer_id
+            {
+                self.history.retire(place.clone(), earlier);
+            }
+        }
+        self.markers += markers.len();
     }
 
     pub fn forget(&mut self, id: &Str) {
-        self.markers -= self.by_id.remove(id).map_or(0, |markers| markers.len());
+        for (place, Decided { commit, .. }) in self.by_id.remove(id).unwrap_or_default() {
+            self.markers -= 1;
+            if let Some(commit) = commit {
+                self.history.retire(place, commit);
+            }
+        }
+    }
+
+    /// The last commit of each transactional id to each partition.
+    pub fn commits(&self) -> impl Iterator<Item = (&Place, &Commit)> {
+        let all = self.by_id.values().flat_map(|markers| markers.iter());
+        all.filter_map(|(place, decided)| Some((place, decided.commit.as_ref()?)))
     }
 
     pub fn memory(&self) -> u64 {
@@ -104,7 +136,8 @@ impl Transactions {
         // a timeout bumps the epoch of older producers too.
         let has_own_epoch = saved.status == Status::CompleteCommit && saved.version >= OWN_EPOCHS;
         let last = (is_ending || has_own_epoch).then(|| saved.marker());
-        let earlier = self.decisions.by_id.get(id).and_then(|markers| markers.get(place)).cloned();
+        let earlier = self.decisions.by_id.get(id).and_then(|markers| markers.get(place));
+        let earlier = earlier.map(|decided| decided.marker.clone());
         let Some(marker) = last.into_iter().chain(earlier).find(|m| m.can_end(*producer)) else {
             return Some(Outcome::Forgotten(id.clone()));
         };

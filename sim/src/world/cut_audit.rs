@@ -1,6 +1,8 @@
 //! The check `tiers_whole` for recovery points: a kept one has all its objects, no other object
 //! stays, and a healthy cluster takes new ones.
 
+mod upkeep;
+
 use super::World;
 use super::backup::Promise;
 use super::store::Store;
@@ -10,6 +12,7 @@ use crate::heap::{MS, Nanos};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::metadata::remote::{CUT_PREFIX, CutEntry, CutHeader, CutId, Heartbeat};
 use sordini_core::metadata::{FeatureLevel, Metadata, PartitionId};
+use sordini_log::LogId;
 use std::sync::Arc;
 
 /// What the newest committed metadata say of cuts.
@@ -46,6 +49,11 @@ impl Cut {
     /// Whether the store has lost one of its chunks.
     pub fn has_lost(&self, store: &Store) -> bool {
         self.objects.iter().any(|(_, key, _)| store.losses.is_lost(key))
+    }
+
+    /// Whether it has read all its partitions.
+    pub fn is_complete(&self) -> bool {
+        self.index.values().all(|entry| entry.stale.is_none())
     }
 
     /// As it was stored, even if it has been lost since.
@@ -100,6 +108,9 @@ impl World {
         if self.ledger.ahead_ms + self.ledger.behind_ms > 0 && self.now < since + 5000 * MS {
             return false;
         }
+        if self.needlessly_stale().is_some() {
+            return false;
+        }
         self.nodes.iter().filter(|node| node.listening).any(|node| {
             let (own, now) = (node.shard.node(), node.clock.mono(self.now));
             let age = own.tiering_status(now).recovery_point_age_ms;
@@ -109,8 +120,18 @@ impl World {
         })
     }
 
-    /// Cuts stop at corrupt records that no replica can repair, and at a lost partition.
+    /// Cuts stop without a controller. Below feature level 4 they also need every partition.
     pub(super) fn may_lack_cuts(&self) -> bool {
+        let mut nodes = self.nodes.iter().filter(|node| node.listening).map(|n| n.shard.node());
+        self.may_lack_partitions()
+            && !nodes.any(|node| {
+                node.partitions().get(&LogId::METADATA).is_some_and(|log| log.leads().is_some())
+                    && node.metadata().feature_level() >= FeatureLevel::STORE_REPAIR
+            })
+    }
+
+    /// Whether records may be corrupt beyond repair, or a partition lost.
+    pub(super) fn may_lack_partitions(&self) -> bool {
         self.has_corrupt_disk()
             || self.nodes.iter().any(super::Node::is_lost)
             || self.has_lost_sole_replica()
@@ -145,7 +166,8 @@ impl World {
             && self.may_tier()
             && !self.has_cut_since(since)
         {
-            return (!self.may_lack_cuts()).then(|| "no recovery point is taken".into());
+            return (!self.may_lack_cuts())
+                .then(|| self.needlessly_stale().unwrap_or("no recovery point is taken".into()));
         }
         let stays = |key: &str| {
             key == Heartbeat::KEY

@@ -88,10 +88,12 @@ impl World {
         if self.ledger.tolerates("no uploads without a claim", lacks_claim) {
             return Ok(());
         }
-        self.ledger.tolerates("no recovery point after corruption or loss", self.may_lack_cuts());
+        self.ledger
+            .tolerates("no recovery point without a controller or level 4", self.may_lack_cuts());
         while let Some(what) = self
             .leaked_chunk()
             .or_else(|| self.local_history())
+            .or_else(|| self.pending_upkeep())
             .or_else(|| self.unsettled_cuts(since))
         {
             if self.now > end {
@@ -99,6 +101,8 @@ impl World {
             }
             self.pause(SECOND)?;
         }
+        let is_partial = self.newest_cut().is_some_and(|cut| !cut.is_complete());
+        self.ledger.tolerates("a recovery point without a lost or corrupt partition", is_partial);
         self.check_markers()?;
         Ok(())
     }
@@ -134,7 +138,7 @@ impl World {
                 && !self.is_spared(key)
         };
         let mut keys = self.store.bucket.objects.keys().filter(is_ours);
-        let is_held = |key: &str| self.may_lack_cuts() && self.store.cuts.named.contains(key);
+        let is_held = |key: &str| self.may_lack_partitions() && self.store.cuts.named.contains(key);
         let key = keys.find(|key| !self.store.listed.1.contains(*key) && !is_held(key))?;
         Some(format!("no manifest lists {key}, and it is never deleted"))
     }

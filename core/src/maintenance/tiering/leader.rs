@@ -63,6 +63,7 @@ impl Tiering {
             && partition.config.uploads()
             && self.owns_store(replicas, cx.now())
         {
+            self.merges.note(replicas, &self.uploads, log, is_periodic);
             self.offload(replicas, cx, log, is_periodic, out);
         }
     }
@@ -99,7 +100,9 @@ impl Tiering {
             self.uploads.enqueue(log);
         }
         let safe = mutant!(O01, end, self.uploads.end(log).unwrap_or(end));
-        if let Some(start) = expired_below(safe.min(stable)).filter(|at| *at > partition.start()) {
+        if let Some(start) = expired_below(safe.min(stable)).filter(|at| *at > partition.start())
+            && let Some(start) = self.recheck(replicas, cx, log, start, is_periodic)
+        {
             replicas.store.marks().mark(Mark::SegmentsOffloaded);
             replicas.trim(log, start);
             out.push(Output::Drive(log));

@@ -7,7 +7,10 @@ mod batch;
 mod custody;
 mod cuts;
 mod leader;
+mod merge;
 mod pressure;
+mod repair;
+mod scrub;
 mod sweep;
 mod upload;
 mod verdict;
@@ -57,6 +60,8 @@ pub(crate) struct Tiering {
     pub custody: Custody,
     inherited: Inherited,
     uploads: Uploads,
+    merges: merge::Merges,
+    rechecks: repair::Rechecks,
     sweeper: Sweeper,
     scan: Periodic<LogId>,
     pressure: pressure::Pressure,
@@ -103,10 +108,13 @@ impl Tiering {
         if settings.is_writable() {
             let owner = self.custody.confirmed(&replicas.metadata, now);
             self.uploads.advance(replicas, cx, owner);
+            self.merges.advance(replicas, cx, &self.uploads);
             if self.cuts.flush(replicas, cx, owner, &self.uploads, &mut out) {
                 self.sweeper.release();
             }
             self.keep_store(replicas, cx, &mut out);
+        } else {
+            self.cuts.respond(replicas, cx, None, &self.uploads, &mut out);
         }
         out
     }
@@ -154,7 +162,7 @@ impl Tiering {
         }
         let custody = self.custody.deadline(&replicas.metadata, local);
         if !local.config.remote.is_writable() {
-            return [self.unconfirmed.1, custody].into_iter().flatten().min();
+            return [self.unconfirmed.1, custody, self.cuts.deadline()].into_iter().flatten().min();
         }
         let all = [
             self.unconfirmed.1,
@@ -162,6 +170,7 @@ impl Tiering {
             self.pressure.deadline(),
             custody,
             self.uploads.deadline(),
+            self.merges.deadline(),
             self.sweeper.deadline(),
             self.cuts.deadline(),
         ];
@@ -189,8 +198,15 @@ impl Tiering {
                 let judge = Judge::new(&self.cuts, &self.inherited, replicas, cx.local);
                 self.custody.on_store(replicas, cx, judge, (task, result))
             }
+            Some(Purpose::Scrub(epoch, n)) => self.cuts.on_scrub(replicas, cx, (epoch, n), result),
+            Some(Purpose::Recheck(log)) => self.on_recheck(replicas, cx, log, &result),
+            Some(Purpose::Merge(log)) => {
+                self.merges.on_store(replicas, cx, &mut self.uploads, log, result)
+            }
             Some(Purpose::Cut(task)) => self.cuts.on_store(replicas, cx, task, result),
-            Some(Purpose::Upload(log)) => self.uploads.on_store(replicas, cx, log, result),
+            Some(Purpose::Upload(log) | Purpose::Readback(log)) => {
+                self.uploads.on_store(replicas, cx, log, result)
+            }
             Some(Purpose::Read(part)) => {
                 let now = cx.now();
                 replicas.on_remote_read(cx.waits, now, part, result);
@@ -215,8 +231,8 @@ impl Tiering {
     }
 
     /// What this node knows to be wrong with the objects of partitions.
-    pub fn findings(&self, _replicas: &Replicas) -> Vec<Finding> {
-        Vec::new()
+    pub fn findings(&self, replicas: &Replicas) -> Vec<Finding> {
+        self.cuts.findings(replicas)
     }
 
     /// On the controller: how many objects await `sordini store clean`, once it has listed all.

@@ -98,12 +98,18 @@ impl Tiering {
         }
         let Some(uploaded) = uploaded else { return };
         if oldest.next <= uploaded.min(stable) {
+            let Some(start) = self.recheck(replicas, cx, log, oldest.next, true) else { return };
             let what = "a replica's disk is nearly full, so uploaded segments are deleted before \
                         their local retention is over. Their records stay readable. Enlarge the \
                         disk, or lower local.retention.bytes";
             self.pressure.warning.report(cx.turn, what);
             replicas.store.marks().mark(Mark::SegmentsOffloaded);
-            replicas.trim(log, oldest.next);
+            replicas.trim(log, start);
+            // The next pass need not wait for the check of its segment.
+            let ends = replicas.storage().segments(log).iter().map(|segment| segment.next);
+            if let Some(next) = ends.filter(|end| *end > start).min() {
+                self.recheck(replicas, cx, log, next, false);
+            }
             out.push(Output::Drive(log));
         } else if uploaded < stable {
             self.uploads.enqueue(log);

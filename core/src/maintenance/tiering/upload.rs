@@ -3,11 +3,16 @@
 //! A chunk begins at the manifest's end. It ends at the last stable offset at the latest, so that
 //! its footer knows the outcome of every transaction in it, and with a segment, so that retention
 //! keeps the granularity of `segment.bytes`.
+//!
+//! Chunks that replace others take the same path, because any change of a manifest voids the
+//! uploads in flight: those of a merge, and lost ones that the log still has.
 
 use super::Warning;
+use super::merge::Merged;
+use super::scrub::{Check, Finding, Object, Part};
 use crate::chunk::ChunkBuilder;
 use crate::context::{Context, Ticket};
-use crate::metadata::remote::{Change, ChunkName, Owner, PendingMarker, Update};
+use crate::metadata::remote::{Change, Chunk, ChunkName, Owner, PendingMarker, Update};
 use crate::partition::Partition;
 use crate::partition::aborted::{Aborted, Missing};
 use crate::replicas::Replicas;
@@ -38,6 +43,11 @@ pub(super) struct Uploads {
     active: BTreeMap<LogId, (Stage, u64)>,
     /// What finished uploads propose, until it is committed or void.
     finished: BTreeMap<LogId, Update>,
+    /// What is uploaded before a log's next chunk.
+    merged: BTreeMap<LogId, Merged>,
+    repairs: BTreeMap<LogId, BTreeSet<ChunkName>>,
+    /// The last lost chunk of each log whose end is not that of a local batch.
+    misaligned: BTreeMap<LogId, ChunkName>,
     backoff_ms: u64,
     paused_until: Option<Mono>,
     warning: Warning,
@@ -49,11 +59,15 @@ enum Stage {
     Ready(Box<Reading>),
     Disk(Box<Reading>),
     Store(Box<Update>),
+    /// A chunk that replaces others is read back, because those are then deleted.
+    Readback(Box<Update>, Box<Check>),
 }
 
 #[derive(Clone, Debug)]
 struct Reading {
     name: ChunkName,
+    /// The lost chunk that it repairs.
+    lost: Option<ChunkName>,
     epoch: Epoch,
     until: Offset,
     appended_ms: i64,
@@ -77,6 +91,45 @@ impl Uploads {
         self.queued.contains(&log)
             || self.active.contains_key(&log)
             || self.finished.contains_key(&log)
+    }
+
+    /// Asks for the upload of a merged chunk.
+    pub fn offer(&mut self, log: LogId, merged: Merged) {
+        self.merged.insert(log, merged);
+    }
+
+    /// The chunks that those replace which wait for their turn.
+    pub fn merged_runs(&self) -> impl Iterator<Item = &[Chunk]> {
+        self.merged.values().map(|merged| &merged.run[..])
+    }
+
+    /// Whether chunks of a log are about to be replaced.
+    pub fn is_replacing(&self, log: LogId) -> bool {
+        let update = match self.active.get(&log) {
+            Some((Stage::Store(update) | Stage::Readback(update, _), _)) => Some(&**update),
+            _ => self.finished.get(&log),
+        };
+        self.merged.contains_key(&log)
+            || update.is_some_and(|update| matches!(update.change, Change::Replace { .. }))
+    }
+
+    /// Asks for a lost chunk to be uploaded again, as far as the log has its records. False if it
+    /// has none, or cannot read them.
+    pub fn repair(&mut self, replicas: &Replicas, log: LogId, chunk: &Chunk) -> bool {
+        let partition = replicas.partition(log);
+        let base = chunk.name.base.max(partition.start());
+        let is_lost = matches!(
+            partition.transactions.aborted.missing(base.min(chunk.next), chunk.next),
+            Some(Missing::Lost { .. })
+        );
+        let is_possible = base < chunk.next
+            && !is_lost
+            && !replicas.storage().faulty(log).touches(base, chunk.next)
+            && self.misaligned.get(&log) != Some(&chunk.name);
+        if is_possible {
+            self.repairs.entry(log).or_default().insert(chunk.name);
+        }
+        is_possible
     }
 
     /// The result of a log's upload, while the manifest may still accept it.
@@ -121,6 +174,11 @@ impl Uploads {
             let piece = replicas.cold_reads().read_next(cx.turn, &mut reading.reader, ticket);
             self.on_piece(replicas, cx, (reading, bytes), piece);
         }
+        self.merged.retain(|log, _| replicas.partitions.leads(*log));
+        self.repairs.retain(|log, names| !names.is_empty() && replicas.partitions.leads(*log));
+        for log in self.merged.keys().chain(self.repairs.keys()).copied().collect::<Vec<_>>() {
+            self.enqueue(log);
+        }
         self.paused_until.take_if(|until| *until <= cx.now());
         let reserved_max = (FULL_CHUNKS_MAX - 1) * cx.local.limits.chunk_bytes_max;
         while self.paused_until.is_none()
@@ -129,10 +187,14 @@ impl Uploads {
             && let Some(log) = self.queue.pop_front()
         {
             self.queued.remove(&log);
-            if let Some((reading, bytes)) = owner.and_then(|owner| begin(replicas, cx, owner, log))
-            {
-                self.active.insert(log, (Stage::Ready(Box::new(reading)), bytes));
-            }
+            let lost = self.repairs.get_mut(&log).and_then(BTreeSet::pop_first);
+            let begun = match self.merged.remove(&log).filter(|_| lost.is_none()) {
+                Some(merged) => {
+                    owner.and_then(|owner| send_merged(replicas, cx, owner, log, merged))
+                }
+                None => owner.and_then(|owner| begin(replicas, cx, owner, log, lost)),
+            };
+            self.active.extend(begun.map(|begun| (log, begun)));
         }
     }
 
@@ -160,18 +222,41 @@ impl Uploads {
         log: LogId,
         result: StoreResult,
     ) {
-        let Some((Stage::Store(mut update), _)) = self.active.remove(&log) else {
-            unreachable!("an upload waits for its request")
+        let (mut update, failure) = match self.active.remove(&log) {
+            Some((Stage::Store(update), _)) => match update.change {
+                Change::Replace { chunk } if result.is_ok() => {
+                    let check = Check::new(Object::Chunk(update.place, chunk), Part::Summary);
+                    replicas.store_tasks.submit(check.request(), Purpose::Readback(log));
+                    self.active.insert(log, (Stage::Readback(update, Box::new(check)), 0));
+                    return;
+                }
+                _ => (update, result.err().map(|error| error.detail)),
+            },
+            Some((Stage::Readback(update, check), _)) => {
+                let is_intact = matches!(check.judge(&result), Finding::Intact(_));
+                (update, (!is_intact).then(|| format!("cannot read {} back", check.object.key())))
+            }
+            _ => unreachable!("an upload waits for its request"),
         };
-        if let Err(error) = result {
-            let what = format!("an upload failed, so records stay on the local disk: {error}");
+        if let Some(error) = failure {
+            let what = match update.change {
+                Change::Add { .. } => {
+                    format!("an upload failed, so records stay on the local disk: {error}")
+                }
+                _ => format!(
+                    "the upload of a merged or repaired chunk failed, and will be repeated: {error}"
+                ),
+            };
             self.warning.report(cx.turn, &what);
             let longest = cx.local.config.remote.interval_ms.max(BACKOFF_MS);
             self.backoff_ms = (2 * self.backoff_ms).clamp(BACKOFF_MS, longest);
             self.paused_until = Some(cx.now().after_ms(self.backoff_ms));
             // The object may exist. A new claim makes it garbage even if no chunk follows.
-            let Change::Add { chunk, .. } = update.change else { unreachable!("it was uploaded") };
-            update.change = Change::Claim { end: chunk.name.base };
+            let end = match update.change {
+                Change::Add { chunk, .. } => chunk.name.base,
+                _ => replicas.metadata.manifest(update.place).map_or(Offset(0), |m| m.end),
+            };
+            update.change = Change::Claim { end };
         } else {
             replicas.store.marks().mark(Mark::ChunkUploaded);
             self.backoff_ms = 0;
@@ -210,9 +295,11 @@ impl Uploads {
         let mut is_done = batches.is_empty() || reading.reader.next() >= reading.until;
         for batch in batches {
             let size = reading.builder.bytes();
-            if size > 0 && size + batch.size() as u64 > cx.local.limits.chunk_bytes_max
-                || batch.next_offset() > reading.until.wire()
-            {
+            let is_full = size > 0 && size + batch.size() as u64 > cx.local.limits.chunk_bytes_max;
+            if is_full && reading.lost.is_none() || batch.next_offset() > reading.until.wire() {
+                if reading.builder.next() != Some(reading.until) {
+                    self.misaligned.extend(reading.lost.map(|lost| (log, lost)));
+                }
                 is_done = true;
                 break;
             }
@@ -228,38 +315,79 @@ impl Uploads {
     }
 }
 
-/// Plans the next chunk of a log. Also returns about how large it can get.
+/// Plans the next chunk of a log, or the one that replaces a lost one. Also returns about how large it can get.
 fn begin(
     replicas: &mut Replicas,
     cx: &mut Context<'_, '_>,
     owner: Owner,
     log: LogId,
-) -> Option<(Reading, u64)> {
+    lost: Option<ChunkName>,
+) -> Option<(Stage, u64)> {
     let partition = replicas.partitions.get(&log).filter(|partition| partition.has_claimed())?;
     let manifest = replicas.metadata.manifest(partition.place())?;
-    let base = manifest.end;
+    let old = match lost {
+        Some(name) => Some(*manifest.object(name)?),
+        None => None,
+    };
+    let base = old.map_or(manifest.end, |old| old.name.base.max(partition.start()));
     let extent = replicas.local_extents(log).into_iter().find(|extent| extent.next > base)?;
-    let mut until = extent.next.min(partition.last_stable_offset());
+    let mut until = old.map_or(extent.next, |old| old.next).min(partition.last_stable_offset());
+    if until <= base || old.is_some_and(|old| until < old.next) {
+        return None;
+    }
     match partition.transactions.aborted.missing(base, until) {
         None => {}
+        Some(Missing::Lost { .. }) if lost.is_some() => return None,
         Some(Missing::Lost { from }) => until = from,
         Some(Missing::Unread) => {
             replicas.load_aborted_index(cx.turn, log);
             return None;
         }
     }
-    let (seen, attempt) = (replicas.metadata.end(), owner.attempt(cx.rng.next_u64()));
     let mut reading = Reading {
-        name: ChunkName { base, owner: owner.number, seen, attempt },
+        name: new_name(replicas, cx, owner, base),
+        lost,
         epoch: partition.epoch(),
         until,
-        appended_ms: extent.appended.0,
+        appended_ms: old.map_or(extent.appended.0, |old| old.appended_ms),
         reader: LogReader::new(replicas.storage(), log),
         builder: ChunkBuilder::new(cx.local.limits.chunk_block_bytes),
         writers: manifest.markers.iter().map(|m| (m.producer_id, m.producer_epoch)).collect(),
     };
     reading.reader.skip_to(base);
-    (base < until).then_some((reading, extent.bytes.min(cx.local.limits.chunk_bytes_max)))
+    let bytes = old.map_or(extent.bytes, |old| old.bytes).min(cx.local.limits.chunk_bytes_max);
+    (base < until).then(|| (Stage::Ready(Box::new(reading)), bytes))
+}
+
+/// Names a merged chunk and sends it, if the manifest still has those that it replaces.
+fn send_merged(
+    replicas: &mut Replicas,
+    cx: &mut Context<'_, '_>,
+    owner: Owner,
+    log: LogId,
+    Merged { run, mut chunk, body }: Merged,
+) -> Option<(Stage, u64)> {
+    let partition = replicas.partitions.get(&log).filter(|partition| partition.has_claimed())?;
+    let (place, epoch) = (partition.place(), partition.epoch().0);
+    replicas
+        .metadata
+        .manifest(place)
+        .filter(|m| m.chunks_from(chunk.name.base).starts_with(&run))?;
+    chunk.name = new_name(replicas, cx, owner, chunk.name.base);
+    let request = StoreRequest::Put { key: chunk.name.key(place), body };
+    replicas.store_tasks.submit(request, Purpose::Upload(log));
+    let update = Update { place, epoch, seen: chunk.name.seen, change: Change::Replace { chunk } };
+    Some((Stage::Store(Box::new(update)), chunk.bytes))
+}
+
+fn new_name(
+    replicas: &Replicas,
+    cx: &mut Context<'_, '_>,
+    owner: Owner,
+    base: Offset,
+) -> ChunkName {
+    let (seen, attempt) = (replicas.metadata.end(), owner.attempt(cx.rng.next_u64()));
+    ChunkName { base, owner: owner.number, seen, attempt }
 }
 
 impl Reading {
@@ -267,7 +395,7 @@ impl Reading {
     fn is_valid(&self, replicas: &Replicas) -> bool {
         replicas.partitions.get(&self.reader.log).is_some_and(|partition| {
             partition.leads() == Some(self.epoch)
-                && partition.config.uploads()
+                && (partition.config.uploads() || self.lost.is_some())
                 && partition.start() <= self.name.base
         })
     }
@@ -275,6 +403,9 @@ impl Reading {
     /// Sends what was read, if anything.
     fn send(self, replicas: &mut Replicas) -> Option<Stage> {
         let (log, name, next) = (self.reader.log, self.name, self.builder.next()?);
+        if self.lost.is_some() && next != self.until {
+            return None;
+        }
         let partition = replicas.partition(log);
         let aborted = partition.transactions.aborted.between(name.base, next);
         let aborted: Vec<Aborted> = mutant!(O03, aborted.copied().collect(), {
@@ -292,7 +423,11 @@ impl Reading {
         let mut epochs = partition.replicated.replica.log().history().clone();
         epochs.truncate(next.0);
         epochs.trim(name.base.0.saturating_sub(1));
-        let (place, change) = (partition.place(), Change::Add { chunk, epochs, markers });
+        let change = match self.lost {
+            Some(_) => Change::Replace { chunk },
+            None => Change::Add { chunk, epochs, markers },
+        };
+        let place = partition.place();
         let request = StoreRequest::Put { key: name.key(place), body };
         replicas.store_tasks.submit(request, Purpose::Upload(log));
         Some(Stage::Store(Box::new(Update { place, epoch: self.epoch.0, seen: name.seen, change })))

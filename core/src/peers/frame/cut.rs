@@ -1,15 +1,22 @@
-//! The messages with which the controller takes a cut. Every field is a `u64`.
+//! The messages with which the controller takes a cut, and has chunks repaired.
+//! Every field is a `u64`.
 
 use super::{EXTENSION, numbers};
-use crate::metadata::remote::{Chunk, ChunkName, Position};
+use crate::metadata::FeatureLevel;
+use crate::metadata::remote::{Chunk, ChunkName, Position, StaleCause};
+use crate::txn::trace::Trace;
 use bytes::{BufMut, Bytes, BytesMut};
 use sordini_log::clean::CleanPoint;
 use sordini_log::{LogId, Offset};
 
 pub(super) const KIND: u8 = 100;
+/// The kind of those that need feature level 4.
+pub(super) const LEVEL_4_KIND: u8 = 111;
+/// Stands for an absent offset or list.
+const NONE: u64 = u64::MAX;
 
 /// A request to the leader of a log, or its response. The controller repeats requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CutMessage {
     /// The number of the cut.
     pub cut: u64,
@@ -22,7 +29,7 @@ pub struct CutMessage {
 }
 
 /// The kinds of [`CutMessage`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs)] // a variant says what its fields are
 pub enum CutBody {
     /// Holds the node's commits, for so long from the first such request of this cut.
@@ -46,11 +53,53 @@ pub enum CutBody {
     Exhausted,
     /// The log has lost records of the cut.
     Diverged,
+    /// A pause that asks for the commits since an offset. The coordinator's metadata must have
+    /// reached `seen`, so that it knows all their topics.
+    Trace { ms: u64, since: Option<Offset>, seen: Offset },
+    /// The response, like [`CutBody::Quiet`].
+    Traced { epoch: u32, commits: i64, trace: Box<Trace> },
+    /// Asks where the log ends, and who has ended a transaction since a cut of this time, whose
+    /// last stable offset was `from`.
+    Writers { from: Offset, taken_ms: i64 },
+    /// The response. It has no list if the leader may have forgotten a producer.
+    Wrote { position: Position, producers: Option<Vec<i64>> },
+    /// The leader cannot upload the tail.
+    Unable(StaleCause),
+    /// Asks for a lost chunk to be uploaded again. Only a refusal has a response.
+    Repair(ChunkName),
+    /// The leader lacks its records.
+    Unrepairable(ChunkName),
+}
+
+impl CutBody {
+    /// The level from which it may be sent.
+    pub fn level(&self) -> FeatureLevel {
+        use CutBody::*;
+        match self {
+            Pause { .. }
+            | Quiet { .. }
+            | Resume
+            | Locate
+            | Located(_)
+            | Upload { .. }
+            | Uploaded { .. }
+            | Restart { .. }
+            | Exhausted
+            | Diverged => FeatureLevel::TIERING,
+            Trace { .. }
+            | Traced { .. }
+            | Writers { .. }
+            | Wrote { .. }
+            | Unable(_)
+            | Repair(_)
+            | Unrepairable(_) => FeatureLevel::STORE_REPAIR,
+        }
+    }
 }
 
 pub(super) fn put(out: &mut BytesMut, message: &CutMessage) {
     out.put_slice(&EXTENSION);
-    out.put_u8(KIND);
+    out.put_u8(if message.body.level() == FeatureLevel::TIERING { KIND } else { LEVEL_4_KIND });
     let mut put = |numbers: &[u64]| numbers.iter().for_each(|number| out.put_u64(*number));
     put(&[message.cut, message.serial, message.log.0]);
     match message.body {
@@ -78,6 +127,25 @@ pub(super) fn put(out: &mut BytesMut, message: &CutMessage) {
         CutBody::Restart { start } => put(&[7, start.0]),
         CutBody::Exhausted => put(&[8]),
         CutBody::Diverged => put(&[9]),
+        CutBody::Trace { ms, since, seen } => put(&[20, ms, since.map_or(NONE, |at| at.0), seen.0]),
+        CutBody::Traced { epoch, commits, ref trace } => {
+            put(&[21, epoch.into(), commits as u64, trace.position.0, trace.is_complete.into()]);
+            put(&list(trace.wrote.iter().map(|(id, log)| [*id as u64, log.0])));
+            put(&list(trace.known.iter().map(|id| [*id as u64])));
+            put(&list(trace.unknown.iter().map(|id| [*id as u64])));
+            put(&list(trace.unmarked.iter().map(|log| [log.0])));
+        }
+        CutBody::Writers { from, taken_ms } => put(&[22, from.0, taken_ms as u64]),
+        CutBody::Wrote { position, ref producers } => {
+            put(&[23, producers.is_some().into()]);
+            put(&position.to_numbers());
+            put(&list(producers.as_deref().unwrap_or_default().iter().map(|id| [*id as u64])));
+        }
+        CutBody::Unable(cause) => put(&[24, cause as u64]),
+        CutBody::Repair(name) => put(&[25, name.base.0, name.owner, name.seen.0, name.attempt]),
+        CutBody::Unrepairable(name) => {
+            put(&[26, name.base.0, name.owner, name.seen.0, name.attempt])
+        }
     }
 }
 
@@ -103,9 +171,56 @@ pub(super) fn read(bytes: &mut Bytes) -> Option<CutMessage> {
         7 => numbers(bytes).map(|[start]| CutBody::Restart { start: Offset(start) })?,
         8 => CutBody::Exhausted,
         9 => CutBody::Diverged,
+        20 => {
+            let [ms, since, seen] = numbers(bytes)?;
+            CutBody::Trace {
+                ms,
+                since: (since != NONE).then_some(Offset(since)),
+                seen: Offset(seen),
+            }
+        }
+        21 => {
+            let [epoch, commits, position, is_complete] = numbers(bytes)?;
+            let trace = Box::new(Trace {
+                position: Offset(position),
+                is_complete: is_complete != 0,
+                wrote: read_list(bytes, |[id, log]| (id as i64, LogId(log)))?,
+                known: read_list(bytes, |[id]| id as i64)?,
+                unknown: read_list(bytes, |[id]| id as i64)?,
+                unmarked: read_list(bytes, |[log]| LogId(log))?,
+            });
+            CutBody::Traced { epoch: epoch as u32, commits: commits as i64, trace }
+        }
+        22 => {
+            let [from, taken_ms] = numbers(bytes)?;
+            CutBody::Writers { from: Offset(from), taken_ms: taken_ms as i64 }
+        }
+        23 => {
+            let ([has_list], position) = (numbers(bytes)?, position(bytes)?);
+            let producers = read_list(bytes, |[id]| id as i64)?;
+            CutBody::Wrote { position, producers: (has_list != 0).then_some(producers) }
+        }
+        24 => CutBody::Unable(numbers(bytes).and_then(|[cause]| StaleCause::from_number(cause))?),
+        25 => CutBody::Repair(name(bytes)?),
+        26 => CutBody::Unrepairable(name(bytes)?),
         _ => return None,
     };
     Some(CutMessage { cut, serial, log: LogId(log), body })
+}
+
+/// The number of items, and their fields.
+fn list<const N: usize>(items: impl ExactSizeIterator<Item = [u64; N]>) -> Vec<u64> {
+    std::iter::once(items.len() as u64).chain(items.flatten()).collect()
+}
+
+fn read_list<T, const N: usize>(bytes: &mut Bytes, item: fn([u64; N]) -> T) -> Option<Vec<T>> {
+    let [count] = numbers(bytes)?;
+    (0..count).map(|_| numbers(bytes).map(item)).collect()
+}
+
+fn name(bytes: &mut Bytes) -> Option<ChunkName> {
+    let [base, owner, seen, attempt] = numbers(bytes)?;
+    Some(ChunkName { base: Offset(base), owner, seen: Offset(seen), attempt })
 }
 
 fn clean_point(bytes: &mut Bytes) -> Option<CleanPoint> {
@@ -114,9 +229,9 @@ fn clean_point(bytes: &mut Bytes) -> Option<CleanPoint> {
 }
 
 fn chunk(input: &mut Bytes) -> Option<Chunk> {
-    let [base, owner, seen, attempt, next, bytes, footer, crc, time, appended] = numbers(input)?;
+    let (name, [next, bytes, footer, crc, time, appended]) = (name(input)?, numbers(input)?);
     Some(Chunk {
-        name: ChunkName { base: Offset(base), owner, seen: Offset(seen), attempt },
+        name,
         next: Offset(next),
         bytes,
         footer_bytes: footer as u32,

@@ -41,7 +41,8 @@ impl Frame {
             | Frame::Rebuild { .. }
             | Frame::Listeners(_) => FeatureLevel::BASE,
             Frame::LedVersion { .. } | Frame::Unclean(_) => FeatureLevel::UNCLEAN_ELECTION,
-            Frame::TieredLog { .. } | Frame::Cut(_) => FeatureLevel::TIERING,
+            Frame::TieredLog { .. } => FeatureLevel::TIERING,
+            Frame::Cut(message) => message.body.level(),
             Frame::Query(query) => query_level(query),
             Frame::Store(_) => FeatureLevel::CUSTODY,
             Frame::Relay { frame, .. } => frame.level(),

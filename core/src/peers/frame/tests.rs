@@ -123,6 +123,21 @@ fn all() -> Vec<Frame> {
         cut(CutBody::Quiet { epoch: 2, commits: 3 }),
         cut(CutBody::Uploaded { chunk: Default::default(), cleaned: Default::default() }),
         cut(CutBody::Restart { start: Offset(4) }),
+        cut(CutBody::Trace { ms: 500, since: Some(Offset(4)), seen: Offset(9) }),
+        cut(CutBody::Traced {
+            epoch: 2,
+            commits: 3,
+            trace: Box::new(crate::txn::trace::Trace {
+                wrote: vec![(5, log)],
+                known: vec![5, 6],
+                unmarked: vec![log],
+                ..Default::default()
+            }),
+        }),
+        cut(CutBody::Writers { from: Offset(4), taken_ms: 9 }),
+        cut(CutBody::Wrote { position: Default::default(), producers: Some(vec![5]) }),
+        cut(CutBody::Unable(crate::metadata::remote::StaleCause::Corrupt)),
+        cut(CutBody::Repair(Default::default())),
         Frame::Confirm { log, epoch: 5, round: 8 },
         Frame::Confirmed { log, epoch: 5, round: 9 },
         Frame::Progress { log, progress: Progress { version: 3, ready: vec![member] } },

@@ -25,6 +25,14 @@ pub(crate) enum Purpose {
     Upload(LogId),
     /// A client's read.
     Read(Part),
+    /// The scrub of the controller of this epoch, and its number for the request.
+    Scrub(Epoch, u64),
+    /// The check of a chunk of this log, before its local segments go.
+    Recheck(LogId),
+    /// The check of a chunk of this log, before it replaces others.
+    Readback(LogId),
+    /// The download of a small chunk of this log.
+    Merge(LogId),
     /// The taking of cuts.
     Cut(CutTask),
 }

@@ -187,8 +187,21 @@ fn holes(store: &Store, place: PartitionId, entry: &CutEntry) -> Vec<Range<u64>>
 /// A cut has the markers of a committed transaction in all its partitions, or in none.
 fn is_atomic(world: &World, cut: &Cut, original: &Logs) -> Result<(), Failure> {
     let mut seen = BTreeMap::new();
-    for (key, entry) in cut.index.iter().filter(|(key, _)| !audit::may_be_frozen(world, cut, **key))
-    {
+    // What it has of stale partitions and rolled-back producers is from these.
+    let mut bases = vec![cut];
+    for (_, earlier) in world.store.cuts.all.range(..cut.header.id).rev() {
+        if bases.last().is_some_and(|base| base.is_complete()) {
+            break;
+        }
+        bases.push(earlier);
+    }
+    let is_covered = |key: &audit::Key| {
+        let omits = |base: &Cut| {
+            base.metadata.partition_at(*key).is_some() && !base.index.contains_key(key)
+        };
+        !bases.iter().any(|base| omits(base) || audit::may_be_frozen(world, base, *key))
+    };
+    for (key, entry) in cut.index.iter().filter(|(key, _)| is_covered(key)) {
         let Some(log) = original.get(key) else { continue };
         let written = world.ledger.transactions.logs.get(&(log.name.clone(), key.1));
         for (offset, transaction) in written.into_iter().flat_map(|log| &log.records) {

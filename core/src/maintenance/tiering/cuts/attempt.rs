@@ -3,8 +3,11 @@
 //! The end offsets are those that a cluster backup reads (`backup/src/cluster/cut.rs`). No
 //! transaction commits meanwhile, so a committed one is wholly within them. Those of
 //! `__consumer_offsets` come first, so no committed offset is ahead of the records.
+//!
+//! From feature level 4 on, it goes on without the partitions that do not respond (`lacking.rs`).
 
 use super::Index;
+use super::lacking::{Base, Evidence, old_entry, taken_ms};
 use super::requests::Requests;
 use super::tail::{Spoilt, Tail, frozen};
 use super::writer::Writer;
@@ -12,8 +15,11 @@ use crate::base::Need;
 use crate::config::topic::TopicConfig;
 use crate::context::Context;
 use crate::maintenance::tiering::Output;
-use crate::metadata::remote::{CutHeader, CutId, Position};
-use crate::metadata::{Metadata, OFFSETS_TOPIC, PartitionId, TRANSACTION_TOPIC, Topic};
+use crate::maintenance::tiering::scrub::{Losses, Object};
+use crate::metadata::remote::{CutEntry, CutHeader, CutId, Position, Stale, StaleCause};
+use crate::metadata::{
+    FeatureLevel, Metadata, OFFSETS_TOPIC, PartitionId, TRANSACTION_TOPIC, Topic,
+};
 use crate::peers::frame::{CutBody, CutMessage};
 use crate::replicas::Replicas;
 use crate::replicas::remote::{CutTask, Purpose};
@@ -59,6 +65,26 @@ pub(super) enum Outcome {
     Failed(String),
 }
 
+/// What the controller knows of the earlier cuts.
+#[derive(Clone, Copy)]
+pub(super) struct Earlier<'a> {
+    pub base: Option<Base<'a>>,
+    pub losses: &'a Losses,
+}
+
+/// What an attempt begins with.
+#[derive(Clone, Debug)]
+pub(super) struct Plan {
+    pub id: CutId,
+    pub pause_ms: u64,
+    /// The kept cut on which it builds, and whether its index is read.
+    pub base: Option<(CutHeader, bool)>,
+    /// Whether a new cut is needed even if no partition has changed.
+    pub is_forced: bool,
+    /// The coordinators that it does not wait for.
+    pub silent: Vec<PartitionId>,
+}
+
 /// See the module.
 #[derive(Clone, Debug)]
 pub(super) struct Attempt {
@@ -69,14 +95,29 @@ pub(super) struct Attempt {
     pub taken: (Mono, i64),
     /// The partitions that are complete.
     pub index: Index,
+    pub base: Option<CutHeader>,
+    /// The coordinators that have made it fail.
+    pub silent: Vec<PartitionId>,
+    /// The newest kept cut when it began. Only while that stays do the objects of the base.
+    newest: Option<CutHeader>,
     step: Step,
     /// The next partition that this step visits.
     cursor: Option<(Arc<str>, usize)>,
     requests: Requests,
     timeout: Mono,
     pause_ms: u64,
+    is_forced: bool,
     has_changes: bool,
-    coordinators: BTreeMap<LogId, CutBody>,
+    /// Whether the feature level allows traces, and whether it may leave out partitions.
+    traces: bool,
+    may_lack: bool,
+    /// The partitions that it does not ask.
+    unavailable: BTreeSet<PartitionId>,
+    /// The logs that lack a marker of a committed transaction.
+    unmarked: BTreeSet<LogId>,
+    evidence: Evidence,
+    /// The epoch of each coordinator, and its node's count of commits.
+    coordinators: BTreeMap<LogId, (u32, i64)>,
     /// Logs from this one on are newer than the cut's metadata.
     log_next: LogId,
     /// The partitions with `remote.log.copy.disable`.
@@ -87,26 +128,39 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    pub fn new(
-        replicas: &Replicas,
-        cx: &Context<'_, '_>,
-        id: CutId,
-        pause_ms: u64,
-        last: Option<&Index>,
-    ) -> Attempt {
+    pub fn new(replicas: &Replicas, cx: &Context<'_, '_>, plan: Plan) -> Attempt {
         let metadata = &replicas.metadata;
+        let base = plan.base.filter(|(_, is_read)| *is_read).map(|(header, _)| header);
+        let newest = metadata.kept_cuts().cuts.last().copied();
+        let traces = metadata.feature_level() >= FeatureLevel::STORE_REPAIR;
+        // Without the index of its base, it would lose what that has of a stale partition.
+        let may_lack = traces && base.is_some() == plan.base.is_some() && mutant!(O22, true, false);
+        // The one record is that which has kept the last cut.
+        let is_forced = plan.is_forced
+            || base.is_none()
+            || base != newest
+            || metadata.end().0 != metadata.kept_cuts().seen.0 + 1;
+        let unavailable: BTreeSet<_> = plan.silent.into_iter().filter(|_| may_lack).collect();
         Attempt {
-            id,
+            id: plan.id,
             seen: metadata.end(),
             taken: (cx.now(), cx.turn.now.wall.0),
             index: Index::new(),
+            base,
+            silent: Vec::new(),
+            newest,
             step: Step::Probe,
             cursor: Some(("".into(), 0)),
             requests: Requests::default(),
             timeout: cx.now().after_ms(RESPONSE_TIMEOUT_MS),
-            pause_ms,
-            // The one record is that which has kept the last cut.
-            has_changes: last.is_none() || metadata.end().0 != metadata.kept_cuts().seen.0 + 1,
+            pause_ms: plan.pause_ms,
+            is_forced,
+            has_changes: is_forced || !unavailable.is_empty(),
+            traces,
+            may_lack,
+            unavailable,
+            unmarked: BTreeSet::new(),
+            evidence: Evidence::default(),
             coordinators: BTreeMap::new(),
             log_next: LogId(u64::MAX),
             frozen: BTreeSet::new(),
@@ -125,35 +179,36 @@ impl Attempt {
         }
     }
 
-    /// Does a slice of work. `last` is the index of the newest kept cut.
+    /// Does a slice of work.
     pub fn flush(
         &mut self,
         replicas: &mut Replicas,
         cx: &mut Context<'_, '_>,
-        last: Option<&Index>,
+        earlier: Earlier<'_>,
         out: &mut Vec<Output>,
     ) -> Option<Outcome> {
         let was_pausing = self.is_pausing();
+        if self.step != Step::Put
+            && replicas.metadata.kept_cuts().cuts.last() != self.newest.as_ref()
+        {
+            self.outcome = Some(Outcome::Failed("an earlier controller has taken one".into()));
+        }
         if self.outcome.is_none() && self.cursor.is_none() && self.requests.first().is_none() {
-            self.next_step(replicas, cx);
+            self.next_step(replicas, cx, earlier);
         }
         if self.outcome.is_none() {
-            self.walk(replicas, cx, last);
+            self.walk(replicas, cx, earlier);
             self.requests.flush(replicas, cx, self.id.number, out);
         }
         if self.timeout <= cx.now() && !matches!(self.step, Step::Encode | Step::Put) {
-            let name = self.requests.first().map(|place| name_of(&replicas.metadata, place));
-            let name = name.unwrap_or_else(|| "the metadata log".into());
-            self.outcome.get_or_insert(Outcome::Failed(match self.step {
-                Step::Upload => format!("{name} was not uploaded; see the log of its leader"),
-                Step::Pause => format!("{name} is loading, or cannot write a commit's markers"),
-                _ => format!("{name} has no leader, or one without write access to the store"),
-            }));
+            self.time_out(&replicas.metadata, cx, earlier);
         }
         if was_pausing && (self.outcome.is_some() || !self.is_pausing()) {
             let (cut, log) = (self.id.number, LogId::METADATA);
             let resume = CutMessage { cut, serial: 0, log, body: CutBody::Resume };
-            out.extend(cx.peers.nodes().chain([cx.local.me()]).map(|to| Output::Cut(to, resume)));
+            out.extend(
+                cx.peers.nodes().chain([cx.local.me()]).map(|to| Output::Cut(to, resume.clone())),
+            );
         }
         self.outcome.take()
     }
@@ -162,32 +217,63 @@ impl Attempt {
         &mut self,
         replicas: &Replicas,
         cx: &Context<'_, '_>,
-        last: Option<&Index>,
+        earlier: Earlier<'_>,
         response: CutMessage,
     ) {
         let Some(place) = self.requests.complete(&response) else { return };
         let (metadata, CutMessage { log, body, .. }) = (&replicas.metadata, response);
         let Some(topic) = metadata.topic_by_id(place.0) else { return };
         self.extend_timeout(cx);
-        match (self.step, body) {
-            (Step::Pause, _) => _ = self.coordinators.insert(log, body),
-            (Step::Verify, _) if self.coordinators.get(&log) == Some(&body) => {}
-            (Step::Verify, _) => self.outcome = Some(Outcome::Overtaken),
-            (Step::Upload, _) => self.upload(metadata, log, place, Some(body)),
-            (_, CutBody::Located(mut position)) if *topic.name != *TRANSACTION_TOPIC => {
-                if self.frozen.remove(&place) {
-                    let tiered_end = metadata.manifest(place).map_or(Offset(0), |m| m.end);
-                    position = frozen(position, tiered_end);
-                }
-                let known = last.and_then(|last| last.get(&place)).map(|entry| entry.position);
-                let is_same = |known| Position { epoch: position.epoch, ..known } == position;
-                self.has_changes |= !known.is_some_and(is_same);
-                if let Some(tail) = self.tails.get_mut(&place) {
-                    tail.entry.position = position;
-                }
+        let (mut position, producers) = match (self.step, body) {
+            (Step::Pause, CutBody::Traced { epoch, commits, trace }) => {
+                self.coordinators.insert(log, (epoch, commits));
+                self.unmarked.extend(trace.unmarked.iter().copied());
+                self.index.insert(
+                    place,
+                    CutEntry { decisions: Some(trace.position), ..CutEntry::default() },
+                );
+                return self.evidence.add(*trace);
             }
-            _ => {}
+            (Step::Pause, CutBody::Quiet { epoch, commits }) => {
+                self.coordinators.insert(log, (epoch, commits));
+                return;
+            }
+            (
+                Step::Verify,
+                CutBody::Quiet { epoch, commits } | CutBody::Traced { epoch, commits, .. },
+            ) if self.coordinators.get(&log) == Some(&(epoch, commits)) => return,
+            (Step::Pause | Step::Verify, _) => return self.outcome = Some(Outcome::Overtaken),
+            (Step::Upload, CutBody::Unable(cause)) => return self.refused(metadata, place, cause),
+            (Step::Upload, body) => return self.upload(metadata, log, place, Some(body)),
+            (_, CutBody::Located(position)) => (position, None),
+            (_, CutBody::Wrote { position, producers }) => (position, Some(producers)),
+            _ => return,
+        };
+        let old = old_entry(earlier.base, place);
+        self.has_changes |= old.is_some_and(|old| old.stale.is_some());
+        if *topic.name == *TRANSACTION_TOPIC {
+            return;
         }
+        if self.frozen.remove(&place) {
+            let tiered_end = metadata.manifest(place).map_or(Offset(0), |m| m.end);
+            position = frozen(position, tiered_end);
+        }
+        let is_same =
+            |old: &CutEntry| Position { epoch: position.epoch, ..old.position } == position;
+        self.has_changes |= !old.is_some_and(is_same);
+        if let Some(tail) = self.tails.get_mut(&place) {
+            tail.entry.position = position;
+            self.evidence.writers.extend(producers.map(|producers| (place, producers)));
+        }
+    }
+
+    /// A partition cannot be part of the cut.
+    fn refused(&mut self, metadata: &Metadata, place: PartitionId, cause: StaleCause) {
+        if self.may_lack {
+            return self.give_up(metadata, place, cause);
+        }
+        let name = name_of(metadata, place);
+        self.outcome = Some(Outcome::Failed(format!("it would lack {name}, because {cause}")));
     }
 
     /// The put of its object has completed.
@@ -196,6 +282,64 @@ impl Attempt {
             Ok(_) => Outcome::Written(self.writer.header),
             Err(error) => Outcome::Failed(format!("cannot write {}: {error}", self.id.key())),
         });
+    }
+
+    /// Goes on without the partitions that have not responded, if it may.
+    fn time_out(&mut self, metadata: &Metadata, cx: &Context<'_, '_>, earlier: Earlier<'_>) {
+        let silent = self.requests.abandon();
+        self.extend_timeout(cx);
+        match self.step {
+            Step::Probe if self.may_lack => {
+                let was_stale = |place: &PartitionId| {
+                    old_entry(earlier.base, *place).is_some_and(|old| old.stale.is_some())
+                };
+                self.has_changes |= !silent.iter().all(was_stale);
+                self.unavailable.extend(silent);
+            }
+            Step::Upload if self.may_lack => {
+                silent
+                    .into_iter()
+                    .for_each(|place| self.give_up(metadata, place, StaleCause::NotUploaded));
+            }
+            step => {
+                let name = silent.first().map(|place| name_of(metadata, *place));
+                let name = name.unwrap_or_else(|| "the metadata log".into());
+                self.outcome.get_or_insert(Outcome::Failed(match step {
+                    Step::Upload => format!("{name} was not uploaded; see the log of its leader"),
+                    Step::Pause => format!("{name} is loading, or cannot write a commit's markers"),
+                    _ => format!("{name} has no leader"),
+                }));
+                self.silent = if step == Step::Pause { silent } else { Vec::new() };
+            }
+        }
+    }
+
+    /// Marks a partition as stale. Its entry has the manifest from now on, which keeps those chunks.
+    fn give_up(&mut self, metadata: &Metadata, place: PartitionId, cause: StaleCause) {
+        let located = self.tails.remove(&place).map(|tail| tail.entry.position);
+        // If the local log starts after the manifest, all tiered records were deleted.
+        let manifest =
+            metadata.manifest(place).filter(|m| located.is_none_or(|at| m.end >= at.start));
+        let manifest = manifest.cloned().unwrap_or_default();
+        let (epoch, end) = (manifest.epoch, manifest.end);
+        let position =
+            located.unwrap_or(Position { epoch, start: end, stable: end, end, last_epoch: None });
+        let (decided, stale) =
+            (metadata.compaction_of(place.0, place.1).point, Some(Stale { cause, taken_ms: None }));
+        self.index
+            .insert(place, CutEntry { position, manifest, decided, stale, ..CutEntry::default() });
+    }
+
+    /// Whether the complete index has anything that the newest cut lacks.
+    fn has_news(&self, base: Option<Base<'_>>) -> bool {
+        let is_same = |(place, new): (&PartitionId, &CutEntry)| {
+            old_entry(base, *place).is_some_and(|old| {
+                Position { epoch: new.position.epoch, ..old.position } == new.position
+                    && (old.stale, &old.rollbacks, &old.tail)
+                        == (new.stale, &new.rollbacks, &new.tail)
+            })
+        };
+        self.is_forced || !self.index.iter().all(is_same)
     }
 
     fn is_pausing(&self) -> bool {
@@ -208,7 +352,12 @@ impl Attempt {
         self.timeout = cx.now().after_ms(ms);
     }
 
-    fn next_step(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
+    fn next_step(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        earlier: Earlier<'_>,
+    ) {
         let first_topic;
         (self.step, first_topic) = match self.step {
             Step::Probe if !self.has_changes => return self.outcome = Some(Outcome::Unchanged),
@@ -217,6 +366,7 @@ impl Attempt {
                 // Only now do the metadata have every topic of a committed transaction.
                 let metadata = replicas.metadata.snapshot(&cx.local.limits);
                 self.log_next = replicas.metadata.log_next();
+                self.is_forced |= replicas.metadata.end() != self.seen;
                 self.taken = (cx.now(), cx.turn.now.wall.0);
                 self.writer = Writer::new(self.id, self.taken.1, metadata);
                 (Step::Offsets, Some(OFFSETS_TOPIC))
@@ -224,12 +374,15 @@ impl Attempt {
             Step::Offsets => (Step::Ends, Some("")),
             Step::Ends => (Step::Verify, Some(TRANSACTION_TOPIC)),
             Step::Verify => (Step::Upload, Some("")),
-            Step::Upload => (
-                replicas
-                    .confirm_leadership(cx.peers, LogId::METADATA)
-                    .map_or(Step::Encode, Step::Confirm),
-                None,
-            ),
+            Step::Upload => {
+                let log_of = |place| replicas.metadata.partition_at(place).map(|p| p.log);
+                self.evidence.settle(&mut self.index, earlier.base, &log_of);
+                if !self.has_news(earlier.base) {
+                    return self.outcome = Some(Outcome::Unchanged);
+                }
+                let need = replicas.confirm_leadership(cx.peers, LogId::METADATA);
+                (need.map_or(Step::Encode, Step::Confirm), None)
+            }
             Step::Confirm(need) if replicas.partition(LogId::METADATA).holds(need) => {
                 (Step::Encode, None)
             }
@@ -246,7 +399,7 @@ impl Attempt {
     }
 
     /// Visits the next slice of this step's partitions.
-    fn walk(&mut self, replicas: &Replicas, cx: &Context<'_, '_>, last: Option<&Index>) {
+    fn walk(&mut self, replicas: &Replicas, cx: &Context<'_, '_>, earlier: Earlier<'_>) {
         let Some((name, first)) = self.cursor.take() else { return };
         let has_one_topic = matches!(self.step, Step::Pause | Step::Offsets | Step::Verify);
         let (metadata, mut left) = (&replicas.metadata, cx.local.limits.scan_items_max);
@@ -257,7 +410,7 @@ impl Attempt {
                     return self.cursor = Some((topic.name.clone(), index));
                 }
                 left -= 1;
-                self.visit(replicas, cx, last, (topic, index), &config);
+                self.visit(replicas, cx, earlier, (topic, index), &config);
             }
         }
     }
@@ -266,31 +419,44 @@ impl Attempt {
         &mut self,
         replicas: &Replicas,
         cx: &Context<'_, '_>,
-        last: Option<&Index>,
+        earlier: Earlier<'_>,
         (topic, index): (&Topic, usize),
         config: &TopicConfig,
     ) {
         let (metadata, partition) = (&replicas.metadata, &topic.partitions[index]);
         let (log, place) = (partition.log, (topic.id, index as i32));
         let is_covered = config.tiering.is_enabled || config.cleanup_compact || topic.internal();
+        let (old, is_unavailable) =
+            (old_entry(earlier.base, place), self.unavailable.contains(&place));
+        let since = old.and_then(|old| old.decisions).unwrap_or_default();
         match self.step {
+            Step::Pause if is_unavailable => {
+                let (stale, decisions) = (Some(Stale::default()), Some(since));
+                self.index.insert(place, CutEntry { stale, decisions, ..CutEntry::default() });
+                self.evidence.is_incomplete = true;
+            }
+            Step::Probe | Step::Verify if is_unavailable => {}
             Step::Pause | Step::Verify => {
-                mutant!(
-                    O06,
-                    self.requests.add(log, place, CutBody::Pause { ms: self.pause_ms }),
-                    ()
-                )
+                let (ms, since) = (self.pause_ms, (self.step == Step::Pause).then_some(since));
+                let pause = match self.traces {
+                    true => CutBody::Trace { ms, since, seen: self.seen },
+                    false => CutBody::Pause { ms },
+                };
+                mutant!(O06, self.requests.add(log, place, pause), ())
             }
             Step::Upload => {
-                let old = last.and_then(|last| last.get(&place));
                 if let Some((tail, old)) = self.tails.get_mut(&place).zip(old) {
-                    tail.reuse(old, cx.local.limits.chunk_bytes_max);
+                    let is_lost = |chunk: &_| earlier.losses.has(Object::Tail(place, *chunk));
+                    tail.reuse(old, cx.local.limits.chunk_bytes_max, is_lost);
                 }
                 self.upload(metadata, log, place, None);
             }
             _ if !is_covered || log >= self.log_next => {}
             // A restore ends all transactions, so it needs no state of their coordinators.
             Step::Ends if matches!(&*topic.name, OFFSETS_TOPIC | TRANSACTION_TOPIC) => {}
+            _ if is_unavailable || self.unmarked.contains(&log) => {
+                self.refused(metadata, place, StaleCause::Offline);
+            }
             step => {
                 if config.tiering.is_enabled && config.tiering.is_copy_disabled {
                     self.frozen.insert(place);
@@ -298,7 +464,11 @@ impl Attempt {
                 if step != Step::Probe {
                     self.tails.insert(place, Tail::new(partition.compaction.point));
                 }
-                self.requests.add(log, place, CutBody::Locate);
+                let from = old.map(|old| old.position.stable).unwrap_or_default();
+                let taken_ms = taken_ms(earlier.base, place).unwrap_or(0);
+                let writers =
+                    self.evidence.is_incomplete.then_some(CutBody::Writers { from, taken_ms });
+                self.requests.add(log, place, writers.unwrap_or(CutBody::Locate));
             }
         }
     }
@@ -329,7 +499,7 @@ impl Attempt {
     }
 }
 
-pub(super) fn name_of(metadata: &Metadata, (id, index): PartitionId) -> String {
+pub(crate) fn name_of(metadata: &Metadata, (id, index): PartitionId) -> String {
     let topic = metadata.topic_by_id(id);
     format!("{}-{index}", topic.map_or_else(|| id.to_string(), |topic| topic.name.to_string()))
 }

@@ -8,14 +8,18 @@ use crate::metadata::Metadata;
 use crate::metadata::remote::{CutEntry, CutHeader, CutId};
 use crate::replicas::Replicas;
 use crate::replicas::remote::{CutTask, Purpose};
-use crate::seam::store::{StoreOk, StoreRequest, StoreResult};
+use crate::seam::store::{StoreErrorKind, StoreOk, StoreRequest, StoreResult};
 use bytes::{Buf, BytesMut};
 use sordini_btree::BTreeMap;
 use sordini_log::Epoch;
 
+/// A cut that was missing or corrupt so often is not read again.
+const STRIKES_MAX: u8 = 3;
+
 /// See the module.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Catalog {
+    strikes: BTreeMap<CutId, u8>,
     indexes: BTreeMap<CutId, Index>,
     loading: Option<Loading>,
     warning: Warning,
@@ -41,6 +45,15 @@ impl Catalog {
         self.get(metadata.kept_cuts().cuts.last()?.id)
     }
 
+    /// The newest kept cut that is not lost for good. Its index may not be read yet.
+    pub fn base(&self, metadata: &Metadata) -> Option<CutHeader> {
+        metadata.kept_cuts().cuts.iter().rfind(|cut| !self.is_lost(cut.id)).copied()
+    }
+
+    fn is_lost(&self, id: CutId) -> bool {
+        self.strikes.get(&id) >= Some(&STRIKES_MAX)
+    }
+
     pub fn is_loading(&self) -> bool {
         self.loading.is_some()
     }
@@ -48,14 +61,17 @@ impl Catalog {
     /// Adds an index, and drops those of cuts that are not kept.
     pub fn insert(&mut self, metadata: &Metadata, id: CutId, index: Index) {
         self.indexes.insert(id, index);
-        self.indexes.retain(|id, _| metadata.kept_cuts().cuts.iter().any(|cut| cut.id == *id));
+        let is_kept = |id: &CutId| metadata.kept_cuts().cuts.iter().any(|cut| cut.id == *id);
+        self.indexes.retain(|id, _| is_kept(id));
+        self.strikes.retain(|id, _| is_kept(id));
     }
 
     /// Begins to read the newest index that is missing.
     pub fn load(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>, epoch: Epoch) {
         let mut kept = replicas.metadata.kept_cuts().cuts.iter();
         if self.loading.is_none()
-            && let Some(&header) = kept.rfind(|cut| !self.indexes.contains_key(&cut.id))
+            && let Some(&header) =
+                kept.rfind(|cut| !self.indexes.contains_key(&cut.id) && !self.is_lost(cut.id))
         {
             self.proceed(replicas, cx, epoch, Loading { header, ..Loading::default() });
         }
@@ -73,7 +89,10 @@ impl Catalog {
             Ok(StoreOk::Bytes(bytes)) if loading.take(&bytes) => {
                 self.proceed(replicas, cx, epoch, loading)
             }
-            Ok(_) => self.fail(cx, &loading, "it is corrupt"),
+            Ok(_) => self.strike(cx, &loading, "it is corrupt"),
+            Err(error) if error.kind == StoreErrorKind::NotFound => {
+                self.strike(cx, &loading, &error.detail)
+            }
             Err(error) => self.fail(cx, &loading, &error.detail),
         }
     }
@@ -96,8 +115,13 @@ impl Catalog {
             self.insert(&replicas.metadata, header.id, loading.index);
             self.load(replicas, cx, epoch);
         } else {
-            self.fail(cx, &loading, "it is corrupt");
+            self.strike(cx, &loading, "it is corrupt");
         }
+    }
+
+    fn strike(&mut self, cx: &mut Context<'_, '_>, loading: &Loading, why: &str) {
+        *self.strikes.entry(loading.header.id).or_default() += 1;
+        self.fail(cx, loading, why);
     }
 
     fn fail(&mut self, cx: &mut Context<'_, '_>, loading: &Loading, why: &str) {

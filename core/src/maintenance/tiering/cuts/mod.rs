@@ -8,12 +8,14 @@
 //! | `schedule` | the controller | begins attempts, commits them, and writes the heartbeat |
 //! | `attempt`, `requests` | the controller | reads consistent end offsets |
 //! | `tail` | the controller | decides what of a partition is uploaded, and what is reused |
+//! | `lacking` | the controller | keeps transactions whole without the partitions that are unavailable |
 //! | `writer` | the controller | encodes the object of a cut |
 //! | `catalog` | the controller | knows which objects the kept cuts name |
 //! | `responder`, `uploader` | leaders | serve the requests |
 
 mod attempt;
 mod catalog;
+mod lacking;
 mod requests;
 mod responder;
 mod schedule;
@@ -21,20 +23,24 @@ mod tail;
 mod uploader;
 mod writer;
 
+pub(super) use attempt::name_of;
 pub(super) use schedule::Schedule;
 
 use super::{Output, Uploads};
+use crate::base::store_status::{Finding, FindingKind};
 use crate::context::Context;
-use crate::metadata::PartitionId;
 use crate::metadata::remote::{CutEntry, Owner};
+use crate::metadata::{Metadata, PartitionId};
 use crate::peers::frame::{CutBody, CutMessage};
 use crate::replicas::Replicas;
 use crate::replicas::remote::CutTask;
 use crate::seam::store::StoreResult;
 use crate::seam::{DiskResult, NodeId};
+use crate::txn::trace::Trace;
 use responder::Responder;
 use sordini_btree::BTreeMap;
-use sordini_log::{Epoch, LogId, Mono};
+use sordini_log::{Epoch, LogId, Mono, Offset};
+use std::ops::Range;
 use uploader::Uploader;
 
 /// The partitions of a cut.
@@ -58,13 +64,35 @@ impl Cuts {
         uploads: &Uploads,
         out: &mut Vec<Output>,
     ) -> bool {
-        self.responder.flush(replicas, cx, out);
-        self.uploader.flush(replicas, cx, owner, uploads, out);
+        self.respond(replicas, cx, owner, uploads, out);
         if self.schedule(replicas).is_none() {
             let epoch = controller_epoch(replicas);
             self.schedule = epoch.map(|epoch| Box::new(Schedule::new(replicas, cx, epoch)));
         }
         self.schedule.as_mut().is_some_and(|schedule| schedule.flush(replicas, cx, owner, out))
+    }
+
+    /// A leader's part of that. One without the store says so, and lets its coordinators pause.
+    pub(super) fn respond(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        owner: Option<Owner>,
+        uploads: &Uploads,
+        out: &mut Vec<Output>,
+    ) {
+        self.responder.flush(replicas, cx, out);
+        self.uploader.flush(replicas, cx, owner, uploads, out);
+    }
+
+    /// Sends a message at the end of this turn.
+    pub(super) fn send(&mut self, to: NodeId, message: CutMessage) {
+        self.uploader.unsent.push((to, message));
+    }
+
+    /// On the controller: the lost chunks, and the partitions that the newest cut lacks.
+    pub(super) fn findings(&self, replicas: &Replicas) -> Vec<Finding> {
+        self.schedule(replicas).map(|own| own.findings(&replicas.metadata)).unwrap_or_default()
     }
 
     pub(super) fn deadline(&self) -> Option<Mono> {
@@ -87,26 +115,46 @@ impl Cuts {
         self.schedule.as_ref().is_some_and(|schedule| schedule.holds_compaction(place))
     }
 
-    /// Takes a message. A pause comes with the node's count of commits if its coordinator is quiet.
-    pub fn on_message(
+    /// See [`Tiering::on_cut_message`](super::Tiering::on_cut_message).
+    pub(super) fn on_message(
         &mut self,
         replicas: &mut Replicas,
         cx: &mut Context<'_, '_>,
         from: NodeId,
         message: CutMessage,
-        commits: Option<i64>,
+        quiet: Option<(i64, Option<Trace>)>,
     ) {
         match message.body {
             CutBody::Resume => {}
-            CutBody::Pause { .. } | CutBody::Locate => {
-                self.responder.on_request(replicas, cx, from, message, commits);
+            CutBody::Pause { .. }
+            | CutBody::Trace { .. }
+            | CutBody::Locate
+            | CutBody::Writers { .. } => {
+                self.responder.on_request(replicas, cx, from, message, quiet);
             }
             CutBody::Upload { .. } => {
                 // Begins the chunks that are due, so that the tail need not have their records.
                 replicas.tiered_changes.insert(message.log);
                 self.uploader.on_request(from, message);
             }
-            _ => self.schedule.iter_mut().for_each(|own| own.on_response(replicas, cx, message)),
+            _ => {
+                if let Some(schedule) = &mut self.schedule {
+                    schedule.on_response(replicas, cx, message);
+                }
+            }
+        }
+    }
+
+    /// A request of the scrub has completed.
+    pub(super) fn on_scrub(
+        &mut self,
+        replicas: &Replicas,
+        cx: &mut Context<'_, '_>,
+        (epoch, number): (Epoch, u64),
+        result: StoreResult,
+    ) {
+        if let Some(schedule) = self.schedule.as_mut().filter(|own| own.epoch == epoch) {
+            schedule.on_scrub(&replicas.metadata, cx, number, result);
         }
     }
 
@@ -133,6 +181,18 @@ impl Cuts {
     ) {
         self.uploader.on_disk(replicas, cx, result);
     }
+}
+
+/// None if the topic is deleted.
+pub(super) fn finding(
+    metadata: &Metadata,
+    kind: FindingKind,
+    (id, partition): PartitionId,
+    offsets: Range<Offset>,
+    detail: String,
+) -> Option<Finding> {
+    let topic = metadata.topic_by_id(id)?.name.to_string();
+    Some(Finding { kind, topic, partition, from: offsets.start.0, to: offsets.end.0, detail })
 }
 
 fn controller_epoch(replicas: &Replicas) -> Option<Epoch> {

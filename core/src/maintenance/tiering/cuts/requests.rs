@@ -31,7 +31,8 @@ struct Request {
 impl Requests {
     pub fn add(&mut self, log: LogId, place: PartitionId, body: CutBody) {
         // A coordinator drops a pause while it writes markers, and commits wait meanwhile.
-        let repeat_ms = if matches!(body, CutBody::Pause { .. }) { 4 } else { 100 };
+        let repeat_ms =
+            if matches!(body, CutBody::Pause { .. } | CutBody::Trace { .. }) { 4 } else { 100 };
         self.serial += 1;
         let (serial, due) = (self.serial, Mono(0));
         self.open.insert(log, Request { place, serial, body, due, repeat_ms });
@@ -49,6 +50,12 @@ impl Requests {
     /// A partition that has yet to respond.
     pub fn first(&self) -> Option<PartitionId> {
         self.open.values().next().map(|request| request.place)
+    }
+
+    /// Gives up on all, and returns their partitions.
+    pub fn abandon(&mut self) -> Vec<PartitionId> {
+        self.due.clear();
+        std::mem::take(&mut self.open).into_values().map(|request| request.place).collect()
     }
 
     pub fn deadline(&self) -> Option<Mono> {
@@ -80,7 +87,8 @@ impl Requests {
                 true => replicas.leader_of(log).map(|(node, _)| node),
                 false => Some(cx.local.me()),
             };
-            let message = CutMessage { cut, serial: request.serial, log, body: request.body };
+            let message =
+                CutMessage { cut, serial: request.serial, log, body: request.body.clone() };
             out.extend(leader.map(|leader| Output::Cut(leader, message)));
         }
     }

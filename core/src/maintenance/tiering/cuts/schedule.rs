@@ -1,16 +1,19 @@
 //! The cuts of one controller epoch: when they are taken, which are kept, and what is garbage.
 //!
-//! A cut names only chunks that a manifest lists at that time, its own, and those of the newest
+//! A cut names only chunks that a manifest lists at that time, its own, and those of a
 //! kept cut. So garbage stays garbage, and a deposed controller's deletions are harmless.
 
-use super::Index;
-use super::attempt::{Attempt, Outcome, name_of};
+use super::attempt::{Attempt, Earlier, Outcome, Plan, name_of};
 use super::catalog::Catalog;
+use super::lacking::Base;
+use super::{Index, finding};
+use crate::base::store_status::{Finding, FindingKind};
 use crate::context::Context;
+use crate::maintenance::tiering::scrub::{Object, Scrub, View};
 use crate::maintenance::tiering::{Output, PROPOSE_AGAIN_MS, Warning};
 use crate::metadata::remote::{Chunk, ChunkName, CutHeader, CutId, Heartbeat, KeptCuts, Owner};
 use crate::metadata::{Metadata, MetadataRecord, PartitionId};
-use crate::peers::frame::CutMessage;
+use crate::peers::frame::{CutBody, CutMessage};
 use crate::replicas::Replicas;
 use crate::replicas::remote::{CutTask, Purpose};
 use crate::seam::store::{StoreRequest, StoreResult};
@@ -37,15 +40,25 @@ pub(crate) struct Schedule {
     due: Mono,
     heartbeat_due: Mono,
     catalog: Catalog,
+    scrub: Scrub,
+    /// Whether the next attempt waits for the scrub to look for the objects of the newest cut.
+    has_survey: bool,
+    /// While that has lost an object that the next can replace: the time of an older one, ms.
+    intact_ms: Option<i64>,
+    /// The coordinators that have made two attempts fail.
+    silent: Vec<PartitionId>,
     /// The wall time up to which the newest cut has everything, ms.
     current_ms: i64,
     /// The age of that at some instant, ms.
     age: (Mono, u64),
+    /// How many partitions the newest cut lacks.
+    stale_count: usize,
     pause_ms: u64,
     holds_compaction: bool,
     has_failed: bool,
     has_released: bool,
     warning: Warning,
+    stale_warning: Warning,
 }
 
 impl Schedule {
@@ -61,25 +74,43 @@ impl Schedule {
             due: retry_at(cx),
             heartbeat_due: cx.now(),
             catalog: Catalog::default(),
+            scrub: Scrub::new(epoch),
+            has_survey: false,
+            intact_ms: None,
+            silent: Vec::new(),
             current_ms,
             age: (cx.now(), wall_ms.saturating_sub(current_ms).max(0) as u64),
+            stale_count: 0,
             pause_ms: PAUSE_MS.0,
             holds_compaction: false,
             has_failed: false,
             has_released: false,
             warning: Warning::default(),
+            stale_warning: Warning::default(),
         }
     }
 
     pub(super) fn deadline(&self) -> Mono {
         let attempt = self.attempt.as_ref().filter(|_| self.proposal.is_none());
-        let own = attempt.map_or(Some(self.due), Attempt::deadline);
-        own.map_or(self.heartbeat_due, |due| due.min(self.heartbeat_due))
+        let waits = self.has_survey && self.scrub.is_surveying();
+        let own = attempt.map_or((!waits).then_some(self.due), Attempt::deadline);
+        own.into_iter().fold(self.heartbeat_due.min(self.scrub.deadline()), Mono::min)
     }
 
     pub(super) fn age_ms(&self, now: Mono) -> Option<u64> {
         let (at, age_ms) = self.age;
-        (self.count > 0).then(|| age_ms + now.0.saturating_sub(at.0) / 1_000_000)
+        let damage_ms = self.intact_ms.map_or(0, |ms| self.current_ms.saturating_sub(ms).max(0));
+        (self.count > 0).then(|| age_ms + damage_ms as u64 + now.0.saturating_sub(at.0) / 1_000_000)
+    }
+
+    pub(super) fn findings(&self, metadata: &Metadata) -> Vec<Finding> {
+        let index = self.catalog.newest(metadata);
+        let stale =
+            index.into_iter().flat_map(|index| index.iter()).filter_map(|(place, entry)| {
+                let (cause, end) = (entry.stale?.cause, entry.position.end);
+                finding(metadata, FindingKind::StalePartition, *place, end..end, cause.to_string())
+            });
+        stale.chain(self.scrub.losses.findings(View { metadata, index })).collect()
     }
 
     pub(super) fn holds_compaction(&self, place: PartitionId) -> bool {
@@ -103,13 +134,19 @@ impl Schedule {
         if self.heartbeat_due <= cx.now() {
             self.heartbeat(replicas, cx, owner.is_some());
         }
-        if self.attempt.is_none() && self.proposal.is_none() && self.due <= cx.now() {
-            self.due = retry_at(cx);
+        let is_due = self.attempt.is_none() && self.proposal.is_none() && self.due <= cx.now();
+        let index = self.catalog.newest(&replicas.metadata);
+        if is_due && !std::mem::replace(&mut self.has_survey, true) && owner.and(index).is_some() {
+            self.scrub.survey(View { metadata: &replicas.metadata, index });
+        }
+        self.scrub.flush(replicas, cx, index, owner.is_some(), out);
+        if is_due && !self.scrub.is_surveying() {
+            (self.due, self.has_survey) = (retry_at(cx), false);
             owner.into_iter().for_each(|owner| self.begin(replicas, cx, owner));
         }
         if let (Some(attempt), None) = (&mut self.attempt, &self.proposal) {
-            let last = self.catalog.newest(&replicas.metadata);
-            if let Some(outcome) = attempt.flush(replicas, cx, last, out) {
+            let earlier = earlier(&self.catalog, &self.scrub, attempt);
+            if let Some(outcome) = attempt.flush(replicas, cx, earlier, out) {
                 self.on_outcome(replicas, cx, outcome);
             }
         }
@@ -126,11 +163,55 @@ impl Schedule {
     pub(super) fn on_response(
         &mut self,
         replicas: &Replicas,
-        cx: &Context<'_, '_>,
+        cx: &mut Context<'_, '_>,
         response: CutMessage,
     ) {
-        if let Some(attempt) = self.attempt.as_mut().filter(|a| a.id.number == response.cut) {
-            attempt.on_response(replicas, cx, self.catalog.newest(&replicas.metadata), response);
+        if let CutBody::Unrepairable(name) = response.body {
+            let view = View { metadata: &replicas.metadata, index: None };
+            self.scrub.losses.on_unrepairable(view, cx, name);
+        } else if let Some(attempt) = self.attempt.as_mut().filter(|a| a.id.number == response.cut)
+        {
+            let earlier = earlier(&self.catalog, &self.scrub, attempt);
+            attempt.on_response(replicas, cx, earlier, response);
+        }
+    }
+
+    pub(super) fn on_scrub(
+        &mut self,
+        metadata: &Metadata,
+        cx: &mut Context<'_, '_>,
+        number: u64,
+        result: StoreResult,
+    ) {
+        let view = View { metadata, index: self.catalog.newest(metadata) };
+        if self.scrub.on_store(view, cx, number, result) {
+            self.assess_losses(metadata);
+        }
+    }
+
+    /// Asks for a new cut if the newest has lost an object, and lets the age show that meanwhile.
+    fn assess_losses(&mut self, metadata: &Metadata) {
+        let (view, losses) =
+            (View { metadata, index: self.catalog.newest(metadata) }, &self.scrub.losses);
+        if !losses.objects().any(|object| object.is_needed(view) && object.is_replaceable(view)) {
+            return self.intact_ms = None;
+        }
+        if self.intact_ms.is_some() {
+            return;
+        }
+        let is_intact = |cut: &&CutHeader| {
+            let index = self.catalog.get(cut.id);
+            losses.objects().all(|object| match object {
+                Object::Point(header) => header != **cut,
+                Object::Tail(place, chunk) => index
+                    .is_some_and(|all| all.get(&place).is_none_or(|e| !e.tail.contains(&chunk))),
+                Object::Chunk(..) => true,
+            })
+        };
+        let kept = &metadata.kept_cuts().cuts;
+        self.intact_ms = kept.iter().rfind(is_intact).or(kept.first()).map(|cut| cut.taken_ms);
+        if self.proposal.is_none() {
+            self.due = Mono(0);
         }
     }
 
@@ -191,22 +272,35 @@ impl Schedule {
             let none = KeptCuts { cuts: Vec::new(), seen: metadata.end() };
             self.proposal = (!metadata.kept_cuts().cuts.is_empty()).then_some(none);
         } else if !self.catalog.is_loading() {
-            let (id, last) =
-                (CutId { owner: owner.number, number: self.number }, self.catalog.newest(metadata));
-            self.attempt = Some(Attempt::new(replicas, cx, id, self.pause_ms, last));
+            self.assess_losses(metadata);
+            let base = self.catalog.base(metadata);
+            let plan = Plan {
+                id: CutId { owner: owner.number, number: self.number },
+                pause_ms: self.pause_ms,
+                base: base.map(|header| (header, self.catalog.get(header.id).is_some())),
+                is_forced: self.intact_ms.is_some(),
+                silent: std::mem::take(&mut self.silent),
+            };
+            self.attempt = Some(Attempt::new(replicas, cx, plan));
             self.catalog.load(replicas, cx, self.epoch);
         }
     }
 
     fn on_outcome(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>, outcome: Outcome) {
         let kept = &replicas.metadata.kept_cuts().cuts;
+        // It may have uploaded tails before it found that it has nothing new.
+        let is_unchanged = matches!(outcome, Outcome::Unchanged);
+        self.has_released |=
+            is_unchanged && self.attempt.as_ref().is_some_and(|a| !a.index.is_empty());
         let why = match outcome {
             Outcome::Written(header) => {
                 self.propose([&kept[..], &[header]].concat());
                 return replicas.store.marks().mark(Mark::CutTaken);
             }
             // It counts as a cut. Otherwise an idle cluster would keep expired records for ever.
-            Outcome::Unchanged if kept.len() > 1 => return self.propose(kept[1..].to_vec()),
+            Outcome::Unchanged if kept.len() > 1 && self.intact_ms.is_none() => {
+                return self.propose(kept[1..].to_vec());
+            }
             Outcome::Unchanged => return self.succeed(replicas, cx),
             Outcome::Overtaken => {
                 self.pause_ms = (2 * self.pause_ms).min(PAUSE_MS.1);
@@ -225,6 +319,7 @@ impl Schedule {
         if std::mem::replace(&mut self.has_failed, true) {
             let what = format!("cannot take a recovery point, and will try again: {why}");
             self.warning.report(cx.turn, &what);
+            self.silent = self.attempt.take().map(|attempt| attempt.silent).unwrap_or_default();
         }
         (self.attempt, self.due, self.has_released) = (None, retry_at(cx), true);
         self.number += 1;
@@ -236,16 +331,54 @@ impl Schedule {
         (self.proposal, self.due) = (Some(KeptCuts { cuts, seen }), Mono(0));
     }
 
-    fn succeed(&mut self, replicas: &Replicas, cx: &Context<'_, '_>) {
+    fn succeed(&mut self, replicas: &Replicas, cx: &mut Context<'_, '_>) {
         let Some(Attempt { id, index, taken: (at, taken_ms), .. }) = self.attempt.take() else {
             return;
         };
-        self.catalog.insert(&replicas.metadata, id, index);
+        let metadata = &replicas.metadata;
+        let lacks_more = self.report_stale(metadata, cx, &index);
+        self.catalog.insert(metadata, id, index);
         (self.current_ms, self.age) = (taken_ms, (at, 0));
         (self.pause_ms, self.holds_compaction, self.has_failed) = (PAUSE_MS.0, false, false);
         self.due = at.after_ms(cx.local.config.remote.cut_interval_ms).max(retry_at(cx));
         self.number += 1;
+        self.assess_losses(metadata);
+        // Most causes end within seconds.
+        if lacks_more || self.intact_ms.is_some() {
+            self.due = retry_at(cx);
+        }
     }
+
+    /// Warns of what a new cut lacks. Returns whether it has only just begun to lack a partition.
+    fn report_stale(
+        &mut self,
+        metadata: &Metadata,
+        cx: &mut Context<'_, '_>,
+        index: &Index,
+    ) -> bool {
+        let stale: Vec<_> =
+            index.iter().filter_map(|(at, e)| Some((*at, e.stale?.cause))).collect();
+        if let Some((place, cause)) = stale.first() {
+            let what = format!(
+                "the new recovery point lacks the latest records of {}, because {cause}. A restore \
+                 would also abort the transactions that wrote there. Partitions that it lacks: {}; \
+                 see `sordini store status`",
+                name_of(metadata, *place),
+                stale.len()
+            );
+            self.stale_warning.report(cx.turn, &what);
+        }
+        let (before, count) = (self.stale_count, stale.len());
+        self.stale_count = if index.is_empty() { before } else { count };
+        count > before
+    }
+}
+
+fn earlier<'a>(catalog: &'a Catalog, scrub: &'a Scrub, attempt: &Attempt) -> Earlier<'a> {
+    let base = |header: CutHeader| {
+        Some(Base { index: catalog.get(header.id)?, taken_ms: header.taken_ms })
+    };
+    Earlier { base: attempt.base.and_then(base), losses: &scrub.losses }
 }
 
 /// The earliest time for the next attempt.

@@ -32,14 +32,21 @@ impl Tail {
         Tail { entry: CutEntry { decided, ..CutEntry::default() }, ..Tail::default() }
     }
 
-    pub fn reuse(&mut self, old: &CutEntry, chunk_bytes_max: u64) {
+    /// Takes over the old chunks, up to the first that is lost.
+    pub fn reuse(
+        &mut self,
+        old: &CutEntry,
+        chunk_bytes_max: u64,
+        is_lost: impl Fn(&Chunk) -> bool,
+    ) {
         let (before, now) = (old.position, self.entry.position);
         let kept = match old.decided == self.entry.decided {
             true if before.end < now.end => unmerged(&old.tail, chunk_bytes_max),
             true if (before.end, before.last_epoch) == (now.end, now.last_epoch) => &old.tail,
             _ => return,
         };
-        (self.entry.tail, self.entry.cleaned, self.previous) = (kept.to_vec(), old.cleaned, before);
+        let kept = kept.iter().take_while(|chunk| !is_lost(chunk)).copied().collect();
+        (self.entry.tail, self.entry.cleaned, self.previous) = (kept, old.cleaned, before);
     }
 
     /// Takes the response to an upload. The metadata have a compaction before any file does, so

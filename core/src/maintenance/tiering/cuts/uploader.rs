@@ -1,13 +1,14 @@
 //! A leader uploads the chunks of tails that the controller asks for.
 //!
 //! It reads one chunk at a time, and only while less than half a chunk is being sent. After any
-//! failure it forgets the request, which the controller repeats.
+//! failure it forgets the request, which the controller repeats. If the cause will last, it says so.
 
 use super::responder::epoch_before;
 use crate::chunk::ChunkBuilder;
 use crate::context::{Context, Ticket};
 use crate::maintenance::tiering::{Output, Uploads, Warning};
-use crate::metadata::remote::{ChunkName, Owner, Position};
+use crate::metadata::FeatureLevel;
+use crate::metadata::remote::{ChunkName, Owner, Position, StaleCause};
 use crate::partition::Partition;
 use crate::peers::frame::{CutBody, CutMessage};
 use crate::replicas::Replicas;
@@ -24,6 +25,8 @@ use sordini_log::{Epoch, LogId, Mono, Offset};
 const PUTS_MAX: usize = 16;
 /// The longest pause after a failed put, ms.
 const BACKOFF_MS_MAX: u64 = 5000;
+/// A node that has not seen its claim for so long refuses uploads, ms.
+const OWNERLESS_MS: u64 = 5000;
 
 /// A message, and the controller that it is from or for.
 type Addressed = (NodeId, CutMessage);
@@ -39,7 +42,8 @@ pub(super) struct Uploader {
     sending: BTreeMap<LogId, (Addressed, u64)>,
     /// The last response for each log, in case it is lost.
     finished: BTreeMap<LogId, CutMessage>,
-    unsent: Vec<Addressed>,
+    pub unsent: Vec<Addressed>,
+    ownerless_since: Option<Mono>,
     is_full: bool,
     paused_until: Mono,
     warning: Warning,
@@ -67,7 +71,7 @@ impl Uploader {
             || self.reading.as_ref().is_some_and(|reading| reading.reader.log == log);
         match self.finished.get(&log) {
             Some(last) if (last.cut, last.serial) >= (cut, serial) => {
-                self.unsent.push((from, *last));
+                self.unsent.push((from, last.clone()));
             }
             _ if is_busy || cut < self.cut => {}
             _ => _ = self.queue.insert(log, (from, request)),
@@ -91,6 +95,7 @@ impl Uploader {
         uploads: &Uploads,
         out: &mut Vec<Output>,
     ) {
+        self.ownerless_since = owner.is_none().then(|| self.ownerless_since.unwrap_or(cx.now()));
         let bytes: u64 = self.sending.values().map(|(_, bytes)| bytes).sum();
         self.is_full =
             self.sending.len() >= PUTS_MAX || bytes > cx.local.limits.chunk_bytes_max / 2;
@@ -99,8 +104,15 @@ impl Uploader {
             && self.paused_until <= cx.now()
             && let Some((_, request)) = self.queue.pop_first()
         {
-            self.reading =
-                owner.and_then(|owner| self.begin(replicas, cx, owner, uploads, request));
+            match (owner, self.ownerless_since) {
+                (Some(owner), _) => {
+                    self.reading = self.begin(replicas, cx, owner, uploads, request)
+                }
+                (_, Some(since)) if since.after_ms(OWNERLESS_MS) <= cx.now() => {
+                    self.refuse(replicas, request, StaleCause::NoStore);
+                }
+                _ => {}
+            }
         }
         if let Some(mut reading) = self.reading.take_if(|reading| !reading.is_reading)
             && reading.is_valid(replicas)
@@ -128,7 +140,7 @@ impl Uploader {
 
     pub fn on_store(&mut self, cx: &mut Context<'_, '_>, log: LogId, result: StoreResult) {
         let (response, _) = self.sending.remove(&log).expect("it waits for its put");
-        let Err(error) = result else { return self.respond(response, response.1.body) };
+        let Err(error) = result else { return self.respond(response.clone(), response.1.body) };
         self.warning.report(cx.turn, &format!("an upload for a recovery point failed: {error}"));
         let pause_ms = cx.local.config.remote.interval_ms.min(BACKOFF_MS_MAX);
         self.paused_until = cx.now().after_ms(pause_ms);
@@ -136,8 +148,16 @@ impl Uploader {
 
     fn respond(&mut self, (to, request): Addressed, body: CutBody) {
         let response = CutMessage { body, ..request };
-        self.finished.insert(request.log, response);
+        self.finished.insert(request.log, response.clone());
         self.unsent.push((to, response));
+    }
+
+    /// Lets the cut go on without a partition that this node leads.
+    fn refuse(&mut self, replicas: &Replicas, request: Addressed, cause: StaleCause) {
+        let level = replicas.metadata.feature_level();
+        if level >= FeatureLevel::STORE_REPAIR && replicas.partitions.leads(request.1.log) {
+            self.respond(request, CutBody::Unable(cause));
+        }
     }
 
     fn begin(
@@ -148,8 +168,8 @@ impl Uploader {
         uploads: &Uploads,
         request: Addressed,
     ) -> Option<Box<Reading>> {
-        let CutMessage { cut, log, body, .. } = request.1;
-        let CutBody::Upload { from, target, previous, cleaned: expected } = body else {
+        let CutMessage { cut, log, .. } = request.1;
+        let CutBody::Upload { from, target, previous, cleaned: expected } = request.1.body else {
             unreachable!("only uploads are queued")
         };
         let partition = replicas.partitions.get(&log)?;
@@ -162,6 +182,12 @@ impl Uploader {
         let tiered_end = replicas.metadata.manifest(partition.place()).map(|m| m.end);
         if from < partition.start() || Some(from) < tiered_end || !expected.is_none_or(continues) {
             self.respond(request, CutBody::Restart { start: partition.start() });
+            return None;
+        }
+        if replicas.metadata.feature_level() >= FeatureLevel::STORE_REPAIR
+            && replicas.storage().faulty(log).touches(from, target.end)
+        {
+            self.refuse(replicas, request, StaleCause::Corrupt);
             return None;
         }
         // A tail would store the backlog twice, and take bandwidth from its upload.
@@ -193,8 +219,8 @@ impl Uploader {
             Piece::Lost { from, to } => {
                 let Partition { name, index, .. } = replicas.partition(reading.reader.log);
                 let what = format!(
-                    "recovery points wait until the corrupt records {from} to {to} of \
-                     {name}-{index} are repaired or deleted"
+                    "recovery points cannot include {name}-{index} until its corrupt records \
+                     {from} to {to} are repaired or deleted"
                 );
                 return self.warning.report(cx.turn, &what);
             }

@@ -1,0 +1,161 @@
+//! The objects that are lost, and what becomes of them.
+
+use super::View;
+use super::check::{Check, Object};
+use crate::base::store_status::{self, FindingKind};
+use crate::context::Context;
+use crate::maintenance::tiering::cuts::{finding, name_of};
+use crate::maintenance::tiering::{Output, Warning};
+use crate::metadata::FeatureLevel;
+use crate::metadata::remote::ChunkName;
+use crate::peers::frame::{CutBody, CutMessage};
+use crate::replicas::Replicas;
+use sordini_btree::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Losses {
+    by_key: BTreeMap<String, Loss>,
+    /// The last key that was checked again.
+    cursor: String,
+    /// For points and tails, for chunks, and for chunks that no replica has.
+    warnings: [Warning; 3],
+}
+
+#[derive(Clone, Debug)]
+struct Loss {
+    /// The check that has failed.
+    check: Check,
+    is_corrupt: bool,
+    is_unrepairable: bool,
+}
+
+impl Losses {
+    pub fn has(&self, object: Object) -> bool {
+        !self.by_key.is_empty() && self.by_key.contains_key(&object.key())
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.by_key.len()
+    }
+
+    pub fn objects(&self) -> impl Iterator<Item = Object> {
+        self.by_key.values().map(|loss| loss.check.object)
+    }
+
+    /// The losses that the next point does not end.
+    pub fn findings(&self, view: View<'_>) -> Vec<store_status::Finding> {
+        let needed = self.by_key.values().filter(|loss| loss.check.object.is_needed(view));
+        let describe = |loss: &Loss| {
+            let (Object::Tail(place, chunk) | Object::Chunk(place, chunk)) = loss.check.object
+            else {
+                return None;
+            };
+            let (kind, offsets) = (FindingKind::LostChunk, chunk.name.base..chunk.next);
+            finding(view.metadata, kind, place, offsets, loss.cause())
+        };
+        needed.filter(|loss| !loss.check.object.is_replaceable(view)).filter_map(describe).collect()
+    }
+
+    /// Returns whether the loss is new.
+    pub(super) fn add(
+        &mut self,
+        view: View<'_>,
+        cx: &mut Context<'_, '_>,
+        check: Check,
+        is_corrupt: bool,
+    ) -> bool {
+        if self.has(check.object) || !check.object.is_needed(view) {
+            return false;
+        }
+        let loss = Loss { check, is_corrupt, is_unrepairable: false };
+        let warning = &mut self.warnings[usize::from(matches!(check.object, Object::Chunk(..)))];
+        warning.report(cx.turn, &loss.describe(view));
+        self.by_key.insert(check.object.key(), loss);
+        true
+    }
+
+    pub(super) fn remove(&mut self, object: Object) {
+        self.by_key.remove(&object.key());
+    }
+
+    pub(super) fn prune(&mut self, view: View<'_>) {
+        self.by_key.retain(|_, loss| loss.check.object.is_needed(view));
+    }
+
+    /// The failed check of the next object in turn, which an operator may have put back.
+    pub(super) fn recheck(&mut self) -> Option<Check> {
+        let mut later = self.by_key.range((Excluded(self.cursor.clone()), Unbounded));
+        let (key, loss) = later.next().or(self.by_key.first_key_value())?;
+        self.cursor = key.clone();
+        Some(loss.check)
+    }
+
+    /// Asks the leaders to upload lost chunks again. One that has refused is asked with each
+    /// recheck, since its own records may have been repaired.
+    pub(super) fn request_repairs(
+        &self,
+        replicas: &Replicas,
+        cx: &Context<'_, '_>,
+        out: &mut Vec<Output>,
+    ) {
+        if replicas.metadata.feature_level() < FeatureLevel::STORE_REPAIR {
+            return;
+        }
+        let open =
+            self.by_key.iter().filter(|(key, loss)| !loss.is_unrepairable || **key == self.cursor);
+        let request = |(_, loss): (_, &Loss)| {
+            let Object::Chunk(place, chunk) = loss.check.object else { return None };
+            let (log, body) =
+                (replicas.metadata.partition_at(place)?.log, CutBody::Repair(chunk.name));
+            let leader = replicas.leader_node(cx.local, log)?;
+            Some(Output::Cut(leader, CutMessage { cut: 0, serial: 0, log, body }))
+        };
+        out.extend(open.filter_map(request).take(cx.local.limits.scan_items_max));
+    }
+
+    /// A leader lacks the records of a chunk.
+    pub fn on_unrepairable(&mut self, view: View<'_>, cx: &mut Context<'_, '_>, name: ChunkName) {
+        let is_it =
+            |loss: &&mut Loss| matches!(loss.check.object, Object::Chunk(_, c) if c.name == name);
+        if let Some(loss) = self.by_key.values_mut().find(is_it) {
+            loss.is_unrepairable = true;
+            self.warnings[2].report(cx.turn, &loss.describe(view));
+        }
+    }
+}
+
+impl Loss {
+    fn cause(&self) -> String {
+        let how = if self.is_corrupt { "corrupt" } else { "missing" };
+        format!("{} is {how}", self.check.object.key())
+    }
+
+    fn describe(&self, view: View<'_>) -> String {
+        let (object, cause) = (self.check.object, self.cause());
+        let (place, chunk) = match object {
+            Object::Tail(place, chunk) | Object::Chunk(place, chunk)
+                if !object.is_replaceable(view) =>
+            {
+                (place, chunk)
+            }
+            _ => return format!("{cause}, so a new recovery point is taken"),
+        };
+        let remedy = match object {
+            Object::Tail(..) => {
+                "which is unavailable: bring that partition back, or put the object back"
+            }
+            _ if view.metadata.feature_level() < FeatureLevel::STORE_REPAIR => {
+                "which can be repaired only after `sordini cluster features --upgrade`"
+            }
+            _ if self.is_unrepairable => {
+                "which no replica can supply: put the object back, or give them up with `sordini \
+                 store skip`"
+            }
+            _ => "which are uploaded again if a replica has them",
+        };
+        let (name, from, to) = (name_of(view.metadata, place), chunk.name.base, chunk.next.0 - 1);
+        format!("{cause}. It has offsets {from} to {to} of {name}, {remedy}")
+    }
+}

@@ -1,0 +1,68 @@
+//! What a trickle into tiered partitions costs, at one and at ten times the history.
+
+use sordini_sim::heap::SECOND;
+use sordini_sim::scenario::Scenario;
+use sordini_sim::world::World;
+use std::sync::Arc;
+
+/// Each of two partitions uploads a chunk in nearly every task interval, which has 100 ms.
+const TRICKLE: &str = r#"
+    title = "a trickle"
+    span = "1h"
+    topic = { name = "t", partitions = 2 }
+    [[load]]
+    kind = "tiering"
+    local = "nothing"
+    segment = 100000000
+    [[load]]
+    kind = "produce"
+    rate = "40/s"
+"#;
+
+#[derive(Debug, Default)]
+struct Costs {
+    /// The most chunks in the manifests, and the largest point.
+    chunks: usize,
+    point_bytes: u64,
+    requests: u64,
+    /// The chunks that were uploaded, and the size of all uploads.
+    uploads: u64,
+    uploaded_bytes: u64,
+    /// The size of the chunks in the manifests.
+    stored_bytes: u64,
+}
+
+fn measure(world: &mut World, until_s: u64) -> Costs {
+    let mut costs = Costs::default();
+    while world.now < until_s * SECOND {
+        world.step().expect("no check fails");
+        let node = world.broker(0);
+        let (metadata, counts) = (node.metadata(), node.tiering_status(Default::default()).counts);
+        let chunks = metadata.manifests().map(|(_, manifest)| manifest.chunks.len()).sum();
+        let point = metadata.kept_cuts().cuts.last().map_or(0, |cut| cut.index.0 + cut.metadata.0);
+        costs = Costs {
+            chunks: costs.chunks.max(chunks),
+            point_bytes: costs.point_bytes.max(point),
+            requests: counts.requests,
+            uploads: counts.uploads.0,
+            uploaded_bytes: counts.bytes_written,
+            stored_bytes: metadata.manifests().map(|(_, manifest)| manifest.bytes()).sum(),
+        };
+    }
+    costs
+}
+
+#[test]
+fn ten_times_the_history_does_not_make_ten_times_the_chunks() {
+    let scenario = Arc::new(Scenario::parse("tests/growth.rs", TRICKLE).expect("a scenario"));
+    let mut world = World::new(1, scenario);
+    let [short, long] = [10, 100].map(|until_s| measure(&mut world, until_s));
+    let both = format!("{short:?}, {long:?}");
+    println!("{both}");
+    assert!(long.uploads >= 1000 && long.stored_bytes >= 8 * short.stored_bytes, "{both}");
+    assert!(long.chunks <= 100 && long.chunks <= 3 * short.chunks, "{both}");
+    assert!(long.point_bytes <= 3 * short.point_bytes, "{both}");
+    assert!(long.requests <= 13 * short.requests, "{both}");
+    // This includes the points and their tails.
+    assert!(long.uploaded_bytes <= 8 * long.stored_bytes, "{both}");
+}
