@@ -5,6 +5,7 @@ mod cluster;
 mod integrity;
 mod losses;
 mod neighbours;
+mod salvage;
 
 use crate::broker::Broker;
 use crate::shell::{Shell, scratch, sordini, text};

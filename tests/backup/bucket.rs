@@ -18,9 +18,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
-const TIERED: &str = "--config remote.storage.enable=true";
+pub(super) const TIERED: &str = "--config remote.storage.enable=true";
 
-fn url(dir: &Path) -> String {
+pub(super) fn url(dir: &Path) -> String {
     format!("file://{}/bucket", dir.display())
 }
 
@@ -36,13 +36,13 @@ fn tiering(dir: &Path) -> Vec<String> {
     keys.map(|key| format!("--set={key}")).into()
 }
 
-fn start(dir: &Path, name: &str) -> Shell {
+pub(super) fn start(dir: &Path, name: &str) -> Shell {
     let args = tiering(dir);
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     Shell { broker: Broker::start(&dir.join(name), &args) }
 }
 
-fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+pub(super) fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let paths = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     let read = |path: PathBuf| match fs::read(&path) {
         Ok(bytes) => [(path, bytes)].into(),
@@ -51,7 +51,7 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     paths.flat_map(read).collect()
 }
 
-fn await_recovery_point(dir: &Path) {
+pub(super) fn await_recovery_point(dir: &Path) {
     let since = now_ms();
     until("a recovery point", || {
         let bytes = fs::read(dir.join("bucket").join(Heartbeat::KEY)).unwrap_or_default();

@@ -5,7 +5,7 @@
 use super::survey::{self, Survey};
 use super::{absent, get, retry, watch};
 use crate::host::Host;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use sordini_core::metadata::remote::Owner;
 use sordini_core::seam::store::{StoreErrorKind, StoreRequest};
 use sordini_mutant::mutant;
@@ -51,6 +51,19 @@ pub fn refuse_running(host: &dyn Host, survey: &Survey, access: Access) -> Resul
     if access == Access::TakeOver { watch::await_silence(host, survey) } else { Ok(()) }
 }
 
+/// A cluster that has lost its claim writes nothing, so its silence does not show that it is gone.
+pub fn refuse_silenced(host: &dyn Host, survey: &Survey, own: u64, access: Access) -> Result<()> {
+    let number = survey.highest_number().max(own);
+    ensure!(
+        access != Access::TakeOver || read(host, number)?.is_some(),
+        "{} is missing or corrupt. Without it a cluster writes nothing to the store, so it may \
+         still be running. Make sure that it has stopped and add --force, or restore a copy with \
+         --read-only",
+        Owner::key(number)
+    );
+    Ok(())
+}
+
 /// The newest intact claim, of those that are listed and the one with this number.
 pub fn newest(host: &dyn Host, survey: &Survey, number: u64) -> Result<Option<Owner>> {
     let mut numbers = survey.claims.clone();
@@ -64,8 +77,7 @@ impl Succession {
         let mut number = source.number;
         if access != Access::ReadOnly {
             // A number is in the keys of objects, so not even that of a lost claim is reused.
-            let listed = survey.claims.last().copied().unwrap_or(0);
-            number = number.max(listed).max(survey.newest_writer());
+            number = number.max(survey.highest_number());
             loop {
                 number = number.checked_add(1).context("no claim number is left")?;
                 if !absent(host, vec![number], |number| Owner::key(*number))?.is_empty() {

@@ -4,11 +4,12 @@ use super::{confirmed_page, get};
 use crate::host::{Host, Total};
 use crate::workers;
 use anyhow::{Result, ensure};
+use bytes::Bytes;
 use sordini_core::metadata::PartitionId;
 use sordini_core::metadata::remote::{
     CHUNK_PREFIX, CUT_PREFIX, ChunkName, CutId, Heartbeat, OWNER_PREFIX, Owner,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// Some first characters of topic IDs, in order. They split a long listing into parallel ones.
@@ -30,6 +31,8 @@ pub struct Survey {
     pub objects: BTreeSet<Object>,
     /// `None` if it is missing or corrupt.
     pub heartbeat: Option<Heartbeat>,
+    /// The intact probes of nodes, by key. Only a take-over reads them.
+    pub probes: BTreeMap<String, Bytes>,
 }
 
 impl Object {
@@ -108,8 +111,13 @@ impl Survey {
         objects.chain(self.named_points().last().map(|id| id.owner)).max().unwrap_or(0)
     }
 
+    /// The same, with the claims.
+    pub fn highest_number(&self) -> u64 {
+        self.claims.last().copied().unwrap_or(0).max(self.newest_writer())
+    }
+
     pub fn is_empty(&self) -> bool {
-        self.claims.is_empty() && self.newest_writer() == 0 && self.heartbeat.is_none()
+        self.highest_number() == 0 && self.heartbeat.is_none()
     }
 }
 

@@ -3,11 +3,13 @@
 //! No wall clock is consulted: a heartbeat that looks hours old may be that of a running cluster
 //! whose clock is wrong, or ours may be. Only a change in the store is a sign of life.
 
-use super::page;
 use super::survey::{Survey, heartbeat};
+use super::{confirmed_page, get, page};
 use crate::host::{Host, Total};
 use anyhow::{Context, Result, bail};
+use bytes::Bytes;
 use sordini_core::metadata::remote::{Heartbeat, Owner, POINT_PREFIX};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -15,11 +17,14 @@ use std::time::Duration;
 const MISSED_HEARTBEATS: u64 = 3;
 /// No cluster has a longer time between two heartbeats, ms.
 const INTERVAL_MS_MAX: u64 = 30_000;
+/// Where each node writes a new probe when it or a peer starts, also without a controller.
+const PROBE_PREFIX: &str = "probes/";
+const PROBE_BYTES_MAX: u64 = 256;
 
-/// A survey with the heartbeat, which a take-over must be able to ask for.
+/// A survey with the heartbeat and the probes, which a take-over must be able to ask for.
 pub fn survey(host: &dyn Host) -> Result<Survey> {
     let keys = Survey::list(host)?;
-    Ok(Survey { heartbeat: read_heartbeat(host)?, ..keys })
+    Ok(Survey { heartbeat: read_heartbeat(host)?, probes: probes(host)?, ..keys })
 }
 
 /// Fails unless the store stays as it is for longer than a running cluster would leave it.
@@ -53,10 +58,27 @@ fn read_heartbeat(host: &dyn Host) -> Result<Option<Heartbeat>> {
     heartbeat(host).context("cannot tell whether a cluster still runs (--force does not ask)")
 }
 
+fn probes(host: &dyn Host) -> Result<BTreeMap<String, Bytes>> {
+    // A line of text that ends with its CRC-32.
+    let verify = |bytes: Bytes| {
+        let (line, crc) = std::str::from_utf8(&bytes).ok()?.rsplit_once(' ')?;
+        (crc == format!("{:08x}\n", crc32fast::hash(line.as_bytes()))).then(|| bytes.clone())
+    };
+    let is_ours =
+        |key: &String| key.strip_prefix(PROBE_PREFIX).is_some_and(|n| n.parse::<i32>().is_ok());
+    let mut probes = BTreeMap::new();
+    for key in confirmed_page(host, PROBE_PREFIX, None)?.0.into_iter().filter(is_ours) {
+        probes.extend(get(host, &key, 0..PROBE_BYTES_MAX, &verify)?.map(|bytes| (key, bytes)));
+    }
+    Ok(probes)
+}
+
 /// Objects that have gone mean nothing: a lifecycle rule or an incomplete listing does that too.
 fn compare(before: &Survey, now: &Survey) -> Result<()> {
     let has_beaten = now.heartbeat.is_some() && now.heartbeat != before.heartbeat;
+    let probe = now.probes.iter().find(|(key, bytes)| before.probes.get(*key) != Some(*bytes));
     let new = (has_beaten.then(|| Heartbeat::KEY.to_owned()))
+        .or_else(|| probe.map(|(key, _)| key.clone()))
         .or_else(|| now.points.difference(&before.points).next().map(|id| id.key()))
         .or_else(|| now.objects.difference(&before.objects).next().map(|object| object.key()))
         .or_else(|| now.claims.difference(&before.claims).next().map(|n| Owner::key(*n)));

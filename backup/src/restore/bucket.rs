@@ -37,6 +37,7 @@ pub(super) fn find(
          remote.log.recovery.points=0, or they are lost"
     );
     claim::refuse_running(host, &survey, access)?;
+    claim::refuse_silenced(host, &survey, 1, access)?;
     let mut inventory = Inventory::new(&survey);
     let Choice { point, layouts, newest, mut notes } =
         choice::choose(host, &mut inventory, until_ms, target.skip_damaged)?;

@@ -39,6 +39,7 @@ pub(super) fn attach(
     takeover::refuse_foreign(host, (&survey, &newest), (found, own), is_insistent)?;
     claim::refuse_running(host, &survey, access)?;
     let notes = takeover::refuse_later(host, (&survey, &newest), (found, own), access)?;
+    claim::refuse_silenced(host, &survey, own.number, access)?;
     found.source.notes.extend(notes);
     join(found);
     let donor = newest.point.filter(|point| point.header.id.owner == own.number);

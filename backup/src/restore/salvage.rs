@@ -75,7 +75,8 @@ impl Layout {
                 layout.pieces.push(piece);
                 continue;
             }
-            let donors = others.iter().filter_map(|index| index.get(&place));
+            // Its own tail may begin among its chunks.
+            let donors = others.iter().filter_map(|index| index.get(&place)).chain([entry]);
             let mut spares: Vec<_> = donors.flat_map(|donor| spares(entry, donor, piece)).collect();
             spares.retain(|spare| !inventory.is_lost(&spare.object));
             layout.replace(start, piece, &spares);
