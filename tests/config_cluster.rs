@@ -264,6 +264,36 @@ fn the_registry_logs_in_to_a_secured_cluster_of_voters_with_a_node_down() {
 }
 
 #[test]
+fn a_registration_without_the_nodes_login_says_only_that() {
+    let (scratch, layout) = (scratch(), Layout::new());
+    let dir = scratch.path();
+    make_certificates(dir);
+    let pages = [(); 3].map(|()| reserve());
+    let mut nodes = [1, 2, 3].map(|node| {
+        let http = format!("http.address={}\nhttp.token=t\n", pages[node - 1]);
+        let config = secured(&layout, node, "SSL") + &layout.voters() + &http;
+        Node::launch_with(dir, &node.to_string(), &config, |serve| {
+            serve.env_remove("SORDINI_COMMAND_CONFIG")
+        })
+    });
+    nodes.iter_mut().for_each(|node| drop(node.ready()));
+    // A node that leads both `_schemas` and its transaction needs no login, but only one can.
+    let refusals = pages.map(|page| {
+        let (line, body) =
+            (format!("POST /subjects/{}/versions", page.port()), r#"{"schema":"\"int\""}"#);
+        http::ask(page, &line, "Authorization: Bearer t\r\n", body).1
+    });
+    let expected = serde_json::json!({
+        "error_code": 50001,
+        "message": "the other nodes require TLS or SASL, which the schema registry and callers \
+                    without a user cannot do; set this node's SORDINI_COMMAND_CONFIG to a client \
+                    properties file",
+    });
+    assert!(refusals.contains(&expected.to_string()), "{refusals:#?}");
+    assert!(!refusals.concat().contains("advertise"), "{refusals:#?}");
+}
+
+#[test]
 fn listeners_are_matched_by_name_whatever_their_order() {
     let (dir, layout, outside) = (scratch(), Layout::new(), free_ports::<3>());
     let mut nodes = [1, 2, 3].map(|node| {

@@ -2,6 +2,7 @@
 
 mod defaults;
 mod fields;
+mod options;
 
 use crate::certificates::{AUTHORIZER, make_certificates, path};
 use crate::configured::Node;

@@ -44,17 +44,20 @@ pub(crate) struct Layout {
     /// The user's values of these keys are dropped with a warning.
     pub fixed: Vec<&'static str>,
     pub store: DefaultStore,
+    /// Whether the program opens the port that the `http.*` keys describe.
+    pub serves_http: bool,
 }
 
 impl Layout {
     /// The keys that place a node on a port, on a disk and in a cluster.
-    pub const PLACEMENT: [&str; 6] = [
+    pub const PLACEMENT: [&str; 7] = [
         "listeners",
         "log.dir",
         "log.dirs",
         "process.roles",
         "controller.quorum.voters",
         "controller.quorum.bootstrap.servers",
+        "controller.quorum.join.servers",
     ];
 }
 
@@ -131,6 +134,13 @@ impl Builder {
     /// Makes SIGTERM and SIGINT shut the broker down. By default it installs no signal handlers.
     pub fn handle_signals(self) -> Builder {
         Builder { handles_signals: true, ..self }
+    }
+
+    /// Declares that the program opens the port that [`Bound::http`] describes. Otherwise the
+    /// `http.*` keys are dropped with a warning.
+    pub fn serve_http(mut self) -> Builder {
+        self.layout.serves_http = true;
+        self
     }
 
     /// Records up to `max_bytes` of the broker's events, for deterministic replay. `build`

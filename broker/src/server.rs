@@ -7,7 +7,7 @@ use crate::audit::{AuditLog, TopicWriter};
 use crate::builder::Builder;
 use crate::certificates::Certificates;
 use crate::cluster_log::ClusterLog;
-use crate::config::{Membership, Port, Properties, Settings};
+use crate::config::{HttpSettings, Membership, Port, Properties, Settings};
 use crate::discovery::{self, Roster};
 use crate::handle::{Ready, wait_until_ready};
 use crate::host::DiskHost;
@@ -52,6 +52,7 @@ const LOST: &str = "acknowledged records are safe, except those of topics with f
 pub struct Bound {
     pub(crate) setup: Setup,
     pub(crate) listeners: Listeners,
+    http: Option<HttpSettings>,
     temporary: Option<TempDir>,
     signals: StartupSignals,
 }
@@ -131,7 +132,7 @@ impl Bound {
             config.addresses = peers.addresses();
         }
         warn_of_risks(&settings, &config, &addresses, peer_port.first().map(|(_, at)| *at));
-        let is_open = settings.ports()[..addresses.len()].iter().any(|port| port.is_open);
+        let http = settings.http(&config, &certificates);
         let (memory, tiering_memory) = MemoryBudget::of(&config).split(store.is_some());
         let defaults = Options::default();
         let options = Options {
@@ -149,7 +150,7 @@ impl Bound {
             ..defaults
         };
         let setup = Setup {
-            is_secured: config.authorizer.is_some() || !is_open,
+            is_secured: settings.is_secured(&config),
             roster: roster.filter(|_| !matches!(settings.membership, Membership::Named(_))),
             audit: AuditLog::new(config.node_id.0, config.has_audit_topic),
             builder,
@@ -167,7 +168,12 @@ impl Bound {
             status: StatusCell::default(),
             router: None,
         };
-        Ok(Bound { setup, listeners, temporary, signals })
+        Ok(Bound { setup, listeners, http, temporary, signals })
+    }
+
+    /// The HTTP port that the configuration asks for, after [`Builder::serve_http`].
+    pub fn http(&self) -> Option<&HttpSettings> {
+        self.http.as_ref()
     }
 
     /// Whether a listener uses SASL, so that the broker has [users](crate::users).
@@ -338,7 +344,7 @@ impl Server {
     /// the initial topics. It may run on the event loop, so it must not wait for the broker.
     pub fn run(self, on_ready: impl FnOnce(Result<()>) + Send + 'static) -> Result<()> {
         let Server { disk, bound, reports } = self;
-        let Bound { setup, listeners, temporary: _temporary, signals: _signals } = bound;
+        let Bound { setup, listeners, temporary: _temporary, signals: _signals, .. } = bound;
         let commits = CommitTimes::default();
         let times = commits.clone();
         disk.time_commits(Box::new(move |write, sync| times.add(write, sync)));

@@ -17,6 +17,7 @@ use sordini_core::acl::Asker;
 pub use sordini_core::acl::{CLUSTER, Kind, Operation};
 use sordini_core::auth::Principal;
 use sordini_core::auth::accounts::Mechanism;
+use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::listener::own_key;
 use sordini_core::seam::ListenerId;
 use std::net::IpAddr;
@@ -58,23 +59,11 @@ pub struct User {
 
 impl Users {
     pub(crate) fn new(setup: &Setup) -> Users {
-        // A password alone must not do where the listener also demands a certificate.
-        let demands = |listener: &str| {
-            let key = own_key(listener, "ssl.client.auth");
-            setup.config.given.get(&key).is_some_and(|value| value == "required")
-        };
-        let has_certificates = setup.certificates.http().is_some() && demands(HTTP);
-        let listeners = setup.config.listeners.iter().zip(0..);
-        let listeners = listeners.filter(|(one, _)| has_certificates || !demands(&one.name));
-        let methods = listeners.flat_map(|(listener, n)| {
-            let mechanisms = listener.sasl.iter().flat_map(|sasl| &sasl.mechanisms);
-            mechanisms.map(move |mechanism| (ListenerId(n), *mechanism))
-        });
         let sasl = setup.config.listeners.iter().filter_map(|listener| listener.sasl.as_ref());
         let configured = sasl.flat_map(|sasl| sasl.users.keys());
         let configured = configured.filter(|(mechanism, _)| *mechanism != Mechanism::Plain);
         Users {
-            methods: methods.collect(),
+            methods: methods(&setup.config, &setup.certificates),
             configured: configured.map(|(_, name)| name.clone()).collect(),
             node: setup.config.node_id.0,
             has_remote_nodes: !setup.options.peers.is_empty() && setup.router.is_none(),
@@ -198,6 +187,26 @@ impl Users {
             Some((bearer.user, Some(bearer.until.0)))
         })
     }
+}
+
+/// The listeners and mechanisms through which callers of the HTTP port can log in.
+pub(crate) fn methods(
+    config: &BrokerConfig,
+    certificates: &Certificates,
+) -> Vec<(ListenerId, Mechanism)> {
+    // A password alone must not do where the listener also demands a certificate.
+    let demands = |listener: &str| {
+        let key = own_key(listener, "ssl.client.auth");
+        config.given.get(&key).is_some_and(|value| value == "required")
+    };
+    let has_certificates = certificates.http().is_some() && demands(HTTP);
+    let listeners = config.listeners.iter().zip(0..);
+    let listeners = listeners.filter(|(one, _)| has_certificates || !demands(&one.name));
+    let methods = listeners.flat_map(|(listener, n)| {
+        let mechanisms = listener.sasl.iter().flat_map(|sasl| &sasl.mechanisms);
+        mechanisms.map(move |mechanism| (ListenerId(n), *mechanism))
+    });
+    methods.collect()
 }
 
 /// Which of `methods` a user who has logged in to `listener` with `login` uses on the inter-broker

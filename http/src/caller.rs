@@ -178,8 +178,12 @@ impl Caller {
         let mut client = self.client()?;
         match work(&mut client) {
             Err(error) if is_disconnected(&error) => {
-                let lacks_login = client.key.is_none() && self.clients.lacks_security;
-                Err(if lacks_login { error.context(LACKS_SECURITY) } else { error })
+                if client.key.is_some() || !self.clients.lacks_security {
+                    return Err(error);
+                }
+                // The client's own explanation blames the address, and a retry cannot help.
+                tracing::debug!("a request without this node's login failed: {error:#}");
+                Err(anyhow::anyhow!(LACKS_SECURITY))
             }
             done => {
                 self.release(client);
@@ -189,8 +193,9 @@ impl Caller {
     }
 }
 
-const LACKS_SECURITY: &str = "the other nodes require TLS or SASL, which the schema registry and \
-    callers without a user cannot do; set this node's SORDINI_COMMAND_CONFIG to a client \
+/// The whole error of work that needs the node's own login, if it has none.
+pub const LACKS_SECURITY: &str = "the other nodes require TLS or SASL, which the schema registry \
+    and callers without a user cannot do; set this node's SORDINI_COMMAND_CONFIG to a client \
     properties file";
 
 /// A Kafka client that counts against the server's file descriptors. Dropping it closes it.

@@ -71,6 +71,28 @@ impl HttpConfig {
     pub fn everything(token: Option<String>) -> HttpConfig {
         HttpConfig { token, messages: true, writes: true, rest: true, ..Default::default() }
     }
+
+    /// Fails if a server on `address` would refuse these options. `is_secured` says whether its
+    /// broker has an authorizer, or authenticates on all listeners.
+    pub fn check(&self, address: SocketAddr, is_secured: bool) -> Result<()> {
+        let [token, metrics_token] = [&self.token, &self.metrics_token]
+            .map(|token| token.as_deref().filter(|token| !token.is_empty()));
+        ensure!(
+            token.is_none() || token != metrics_token,
+            "--http-metrics-token must differ from --http-token, which can change everything"
+        );
+        if self.has_users {
+            return Ok(());
+        }
+        let harm = match self.rest || self.writes {
+            true => "read and write all records",
+            false if self.messages => "read all records and change schemas",
+            false => "see all topics and groups and change schemas",
+        };
+        let remedy = "set http.token or --http-token TEXT";
+        crate::auth::check(address, token.or(metrics_token), harm, remedy)?;
+        require_login(self, is_secured && token.is_none())
+    }
 }
 
 /// An HTTP server that is bound, and not serving yet.
@@ -95,19 +117,7 @@ impl HttpServer {
     pub fn bind(address: SocketAddr, mut config: HttpConfig) -> Result<HttpServer> {
         config.token = config.token.filter(|token| !token.is_empty());
         config.metrics_token = config.metrics_token.filter(|token| !token.is_empty());
-        ensure!(
-            config.token.is_none() || config.token != config.metrics_token,
-            "--http-metrics-token must differ from --http-token, which can change everything"
-        );
-        let harm = match config.rest || config.writes {
-            true => "read and write all records",
-            false if config.messages => "read all records and change schemas",
-            false => "see all topics and groups and change schemas",
-        };
-        if !config.has_users {
-            let token = config.token.as_deref().or(config.metrics_token.as_deref());
-            crate::auth::check(address, token, harm, "set --http-token TEXT")?;
-        }
+        config.check(address, false)?;
         let (listener, address) = sordini_broker::listen(address, BACKLOG)
             .with_context(|| format!("cannot listen on {address} for --http"))?;
         let connections_max = connections_max(raise_open_files_limit(), config.rest);
@@ -143,7 +153,8 @@ impl HttpServer {
     pub fn serve(self, monitor: Monitor, security: Security) -> Result<Serving> {
         let clients = Arc::new(Clients::new(&monitor, security, self.clients_max()));
         let HttpServer { listener, address, config, allows_admin, connections_max } = self;
-        require_login(&config, &monitor)?;
+        let has_login = config.token.is_some() || monitor.users.exist();
+        require_login(&config, monitor.is_secured && !has_login)?;
         let is_tls = monitor.certificates.http().is_some();
         if !is_tls && !address.ip().is_loopback() {
             tracing::warn!(
@@ -220,8 +231,8 @@ fn connections_max(open_files_max: u64, rest: bool) -> usize {
 }
 
 /// Refuses options that nobody could use without bypassing the broker's security.
-fn require_login(config: &HttpConfig, monitor: &Monitor) -> Result<()> {
-    if !monitor.is_secured || config.token.is_some() || monitor.users.exist() {
+fn require_login(config: &HttpConfig, lacks_login: bool) -> Result<()> {
+    if !lacks_login {
         return Ok(());
     }
     for (is_set, harm) in [
@@ -238,7 +249,7 @@ fn require_login(config: &HttpConfig, monitor: &Monitor) -> Result<()> {
         ensure!(
             !is_set,
             "this broker authenticates or authorizes its clients, and {harm}; set \
-             SORDINI_HTTP_TOKEN or --http-token, or add a SASL listener"
+             http.token, SORDINI_HTTP_TOKEN or --http-token, or add a SASL listener"
         );
     }
     Ok(())

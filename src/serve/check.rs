@@ -39,7 +39,7 @@ that `serve` would refuse the configuration, or that the object store does not w
 
 /// Runs the command.
 pub fn run(ConfigCommand::Check { file, overrides, json }: &ConfigCommand) -> Result<()> {
-    let (report, store) = config::check_with_store(file, &overrides.get())?;
+    let (report, store, http) = check(file, overrides)?;
     let ConfigReport { keys: mut fates, errors, ports } = report;
     let mut general = String::new();
     for ConfigError { key, error } in &errors {
@@ -54,7 +54,8 @@ pub fn run(ConfigCommand::Check { file, overrides, json }: &ConfigCommand) -> Re
             .map(|(key, (fate, why))| json!({ "key": key, "fate": fate, "reason": why }));
         let refusals =
             errors.iter().map(|one| json!({ "key": one.key, "message": story(&one.error) }));
-        let listeners = ports.iter().flatten().map(|port| {
+        let of_http = http.as_ref().map(config::HttpSettings::port);
+        let listeners = ports.iter().flatten().chain(&of_http).map(|port| {
             json!({ "name": port.name, "address": port.address.to_string(),
                     "protocol": port.protocol.to_string(), "authenticates": !port.is_open })
         });
@@ -85,7 +86,7 @@ pub fn run(ConfigCommand::Check { file, overrides, json }: &ConfigCommand) -> Re
                 vec![port.name.clone(), address, protocol, authentication.into()]
             });
             let headings = ["LISTENER", "ADDRESS", "PROTOCOL", "AUTHENTICATION"];
-            text += &table(&headings, &rows.collect::<Vec<_>>());
+            text += &table(&headings, &rows.chain(http.as_ref().map(http_row)).collect::<Vec<_>>());
             for port in ports.iter().filter(|port| port.is_open) {
                 text += &format!("\nwarning: {}\n", port.warning());
             }
@@ -99,4 +100,35 @@ pub fn run(ConfigCommand::Check { file, overrides, json }: &ConfigCommand) -> Re
         print(&format!("\nobject store {url}: {found}\n"))?;
     }
     Ok(())
+}
+
+/// The broker's report, completed with the judgement of the HTTP port.
+fn check(
+    file: &std::path::Path,
+    overrides: &OverrideArgs,
+) -> Result<(ConfigReport, Option<StoreReport>, Option<config::HttpSettings>)> {
+    let mut http = None;
+    let (mut report, store) =
+        config::check_with_http(file, &overrides.get(), |settings, report| {
+            http = Some(overrides.http.judge(settings, report));
+        })?;
+    if http.is_none() && report.errors.is_empty() {
+        let refusal = overrides.http.require_no_port().err();
+        report.errors.extend(refusal.map(|error| ConfigError { key: String::new(), error }));
+    }
+    Ok((report, store, http))
+}
+
+/// The HTTP port in the table of ports.
+fn http_row(http: &config::HttpSettings) -> Vec<String> {
+    let port = http.port();
+    let authentication = match http.has_users {
+        _ if port.is_open && http.is_secured => "NONE for local reads",
+        _ if port.is_open => "NONE",
+        true if http.token.is_some() || http.metrics_token.is_some() => "SASL user or token",
+        true => "SASL user",
+        false => "token",
+    };
+    let protocol = if http.tls { "HTTPS" } else { "HTTP" };
+    vec![port.name, port.address.to_string(), protocol.into(), authentication.into()]
 }

@@ -10,11 +10,10 @@ use crate::output::story;
 use crate::{build, cli};
 use anyhow::Result;
 use clap::Args;
-use http::{HttpArgs, HttpServer};
+use http::HttpServer;
 use overrides::OverrideArgs;
 use ready::Announcement;
 pub use ready::notify_systemd;
-use sordini_broker::config::Overrides;
 use sordini_broker::{Builder, parse_topic};
 use sordini_client::Security;
 use sordini_client::admin::NewTopic;
@@ -39,8 +38,6 @@ pub struct ServeArgs {
     /// without waiting for other nodes, and remove it on exit
     #[arg(long, value_name = "FILE")]
     address_file: Option<PathBuf>,
-    #[command(flatten)]
-    http: HttpArgs,
     /// Record all inputs of the broker for `sordini sim replay FILE`
     #[arg(long, value_name = "FILE")]
     record: Option<PathBuf>,
@@ -60,11 +57,9 @@ pub struct ServeArgs {
 /// Runs the broker until it is told to end.
 pub fn run(args: &ServeArgs) -> Result<()> {
     logs::start(args.log_format, args.log.as_deref())?;
-    args.http.check_build()?;
-    args.http.warn_of_unused_variables();
-    let overrides = Overrides { https: args.http.is_tls(), ..args.overrides.get() };
-    let mut builder =
-        Builder::new().overrides(overrides).topics(args.topics.clone()).handle_signals();
+    args.overrides.http.check_build()?;
+    let builder = Builder::new().overrides(args.overrides.get()).serve_http();
+    let mut builder = builder.topics(args.topics.clone()).handle_signals();
     if let Some(path) = &args.config {
         builder = builder.config_file(path);
     }
@@ -82,9 +77,9 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     // All ports are bound before the data directory is touched.
     let bound = builder.bind()?;
     crate::allocator::set_budget(bound.memory_budget_bytes());
-    let http = args.http.bind(bound.has_users())?;
+    let http = args.overrides.http.bind(bound.http())?;
+    let scheme = if bound.http().is_some_and(|http| http.tls) { "https" } else { "http" };
     let mut server = bound.open_reserving(http.as_ref().map_or(0, HttpServer::descriptors))?;
-    let scheme = if args.http.is_tls() { "https" } else { "http" };
     let url = http.as_ref().map(|http| format!("{scheme}://{}/", http.address()));
     let page = url.as_ref().map(|url| format!(", {url}")).unwrap_or_default();
     let (addresses, data) = (server.addresses(), server.data_dir().display());

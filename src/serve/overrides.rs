@@ -25,7 +25,8 @@ pub struct OverrideArgs {
     #[arg(long, value_name = "NODE@HOST:PORT,...")]
     peers: Option<Peers>,
     /// Join a running cluster through the peer address of any of its nodes. This node's own peer
-    /// address is its entry in --peers [default: its controller listener, or its client port + 100]
+    /// address is its entry in --peers [default: its controller listener, or its client port +
+    /// 100]. The key is controller.quorum.join.servers
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',')]
     join: Vec<Address>,
     /// Data directory; created if missing [default: sordini-data]
@@ -38,13 +39,25 @@ pub struct OverrideArgs {
     /// durability or cluster membership settings
     #[arg(long)]
     skip_unknown: bool,
+    #[command(flatten)]
+    pub http: super::http::HttpArgs,
 }
 
 impl OverrideArgs {
     /// The options as the broker takes them.
     pub fn get(&self) -> Overrides {
-        let OverrideArgs { listen, advertise, node, peers, join, data, set, skip_unknown } =
-            self.clone();
+        let OverrideArgs {
+            listen,
+            advertise,
+            node,
+            peers,
+            join,
+            data,
+            mut set,
+            skip_unknown,
+            http,
+        } = self.clone();
+        set.extend(http.keys());
         Overrides { listen, advertise, node, peers, join, data, set, skip_unknown, https: false }
     }
 }

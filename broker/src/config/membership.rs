@@ -20,6 +20,8 @@ use std::path::Path;
 pub const VOTERS: &str = "controller.quorum.voters";
 /// The key that names only their addresses.
 pub const SERVERS: &str = "controller.quorum.bootstrap.servers";
+/// The key that stands for `--join`.
+pub const JOIN: &str = "controller.quorum.join.servers";
 const ROLES: &str = "process.roles";
 /// Without other settings, the peer port of a joining node is so far above its client port.
 const PEER_PORT_OFFSET: u16 = 100;
@@ -49,17 +51,31 @@ pub struct Join {
 }
 
 impl Join {
+    /// The members to join through; none if the node does not join. `--join` wins over its key.
+    pub fn servers(keys: &Keys, overrides: &Overrides) -> Result<Vec<Address>, ConfigError> {
+        if !overrides.join.is_empty() {
+            return Ok(overrides.join.clone());
+        }
+        let parse = |server: &str| {
+            // Copied from the voters, it would be looked up as a host name.
+            ensure!(!server.contains('@'), "expected HOST:PORT without a node ID, got {server:?}");
+            let address: Address = server.parse()?;
+            ensure!(address.port > 0, "{address} needs a fixed port, not 0");
+            Ok(address)
+        };
+        list(keys, JOIN).into_iter().map(parse).collect::<Result<_>>().context(JOIN).blame(JOIN)
+    }
+
     /// The node's own peer address is its entry in `--peers`, else its controller listener, else
     /// derived from `client`: its first client listener, and the host that it advertises.
     pub fn read(
         keys: &Keys,
         node: NodeId,
-        overrides: &Overrides,
+        (via, peers): (Vec<Address>, Option<&Peers>),
         (client, advertised): (&Address, Option<&str>),
     ) -> Result<Join> {
-        ensure!(list(keys, ROLES) != ["controller"], "--join needs {ROLES}=broker,controller");
-        let via = overrides.join.clone();
-        if let Some(peers) = &overrides.peers {
+        ensure!(list(keys, ROLES) != ["controller"], "to join, set {ROLES}=broker,controller");
+        if let Some(peers) = peers {
             let own = peers.own(node)?.clone();
             return Ok(Join { listen: bind_address(keys, &own), own, via });
         }
@@ -74,8 +90,8 @@ impl Join {
         }
         ensure!(
             listen.port > 0 && own.port > 0 && !is_any(&own.host),
-            "--join needs the address at which the other nodes reach this one: add --peers \
-             {}@HOST:PORT",
+            "a node that joins needs the address at which the others reach it: add --peers \
+             {}@HOST:PORT, or a controller listener with that address to advertised.listeners",
             node.0
         );
         Ok(Join { own, listen, via })
@@ -126,8 +142,12 @@ impl Membership {
                 let peers = (voters.len() > 1).then(|| text.parse::<Peers>()).transpose();
                 let peers = peers.with_context(|| format!("{VOTERS}={text}")).blame(VOTERS)?;
                 if !voters.iter().any(is_own) {
+                    let addresses = voters.iter().filter_map(|voter| voter.rsplit('@').next());
+                    let addresses = addresses.collect::<Vec<_>>().join(",");
                     let layout = format!(
-                        "{VOTERS}={text} lacks this node ({id}), so it names dedicated controllers"
+                        "{VOTERS}={text} lacks this node ({id}). To add it to a running cluster, \
+                         replace that key with {JOIN}={addresses}, or use --join. Or else the key \
+                         names dedicated controllers"
                     );
                     return Err(dedicated(&layout, &own)).blame(VOTERS);
                 }
@@ -215,7 +235,8 @@ fn listed(keys: &Keys, servers: &[&str]) -> Result<Membership> {
         [] => bail!(
             "none of these addresses is this node's. List the controller listeners of all nodes, \
              this one included, on every node. If one of them does lead here, give it as the \
-             controller listener in advertised.listeners"
+             controller listener in advertised.listeners. To add this node to a running cluster, \
+             name them in {JOIN} instead"
         ),
         _ => bail!(
             "several of these addresses are on this machine. Identify this node's with \

@@ -1,6 +1,7 @@
 //! Broker configuration: files, overrides, config providers, listeners and cluster membership.
 
 mod client_keys;
+mod http;
 mod jaas_file;
 pub(crate) mod listeners;
 pub(crate) mod membership;
@@ -13,6 +14,7 @@ mod providers;
 mod settings;
 mod spelling;
 
+pub use http::HttpSettings;
 pub(crate) use membership::Membership;
 pub use peers::Peers;
 pub use ports::Port;
@@ -20,6 +22,7 @@ pub(crate) use properties::Properties;
 pub use properties::{ConfigError, Overrides};
 pub(crate) use settings::Settings;
 
+use crate::builder::Layout;
 use crate::jwks;
 use crate::store::StoreChoice;
 use anyhow::Result;
@@ -45,8 +48,12 @@ pub fn check(file: &Path, overrides: &Overrides) -> Result<ConfigReport> {
     Ok(validate(file, overrides)?.0)
 }
 
-fn validate(file: &Path, overrides: &Overrides) -> Result<(ConfigReport, Option<StoreChoice>)> {
-    let mut given = Properties::read(Some(file), overrides, &Default::default())?;
+fn validate(
+    file: &Path,
+    overrides: &Overrides,
+) -> Result<(ConfigReport, Option<StoreChoice>, Option<HttpSettings>)> {
+    let layout = Layout { serves_http: true, ..Layout::default() };
+    let mut given = Properties::read(Some(file), overrides, &layout)?;
     let mut outcomes: BTreeMap<String, (&str, String)> = BTreeMap::new();
     for (key, verdict) in &given.verdicts {
         let (outcome, why) = match *verdict {
@@ -65,11 +72,12 @@ fn validate(file: &Path, overrides: &Overrides) -> Result<(ConfigReport, Option<
         outcomes.insert(key.clone(), ("warning", why.clone()));
     }
     let mut errors = std::mem::take(&mut given.invalid);
-    let (mut ports, mut store) = (None, None::<StoreChoice>);
+    let (mut ports, mut store, mut http) = (None, None::<StoreChoice>, None);
     match Settings::new(&given.keys, overrides) {
         Err(invalid) => errors.push(invalid),
         Ok(settings) => {
-            let verified = settings.verify().and_then(|(config, _)| {
+            let verified = settings.verify().and_then(|(config, certificates)| {
+                http = settings.http(&config, &certificates);
                 jwks::check(&config).blame("")?;
                 StoreChoice::new(&given, &settings, &config, &Default::default())
             });
@@ -81,7 +89,7 @@ fn validate(file: &Path, overrides: &Overrides) -> Result<(ConfigReport, Option<
             ports = Some(settings.ports());
         }
     }
-    Ok((ConfigReport { keys: outcomes, errors, ports }, store))
+    Ok((ConfigReport { keys: outcomes, errors, ports }, store, http))
 }
 
 /// The result of testing an object store.
@@ -99,7 +107,20 @@ pub fn check_with_store(
     file: &Path,
     overrides: &Overrides,
 ) -> Result<(ConfigReport, Option<StoreReport>)> {
-    let (report, store) = validate(file, overrides)?;
+    check_with_http(file, overrides, |_, _| {})
+}
+
+/// Like [`check_with_store`]. If the configuration has an HTTP port, `judge` adds to the report
+/// what the program that serves the port would make of it.
+pub fn check_with_http(
+    file: &Path,
+    overrides: &Overrides,
+    judge: impl FnOnce(HttpSettings, &mut ConfigReport),
+) -> Result<(ConfigReport, Option<StoreReport>)> {
+    let (mut report, store, http) = validate(file, overrides)?;
+    if let Some(http) = http {
+        judge(http, &mut report);
+    }
     let store = store.filter(|_| report.errors.is_empty());
     Ok((report, store.map(StoreChoice::probe)))
 }

@@ -3,7 +3,7 @@
 use super::listeners::Listener;
 use super::membership::list;
 use super::properties::{Blame, ConfigError, Keys};
-use crate::certificates::PEERS;
+use crate::certificates::{HTTP, PEERS};
 use crate::resolve;
 use anyhow::{Context, anyhow, ensure};
 use sordini_client::Address;
@@ -71,6 +71,7 @@ pub fn distinct(ports: &[Port]) -> anyhow::Result<()> {
     let covers = |a: IpAddr, b: IpAddr| a == b || a.is_unspecified() && a.is_ipv4() == b.is_ipv4();
     let shown = |Port { name, address, .. }: &Port| match name.as_str() {
         PEERS => format!("the peer port {address}"),
+        HTTP => format!("the HTTP port {address}"),
         _ => format!("the listener {name} on {address}"),
     };
     for (n, (first, a)) in all.iter().enumerate() {

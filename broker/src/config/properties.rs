@@ -1,7 +1,7 @@
 //! The properties of a broker, from its file and overrides, each validated on its own.
 
 use super::peers::Peers;
-use super::{client_keys, jaas_file, plugin_keys, providers, spelling};
+use super::{client_keys, http, jaas_file, plugin_keys, providers, spelling};
 use crate::builder::Layout;
 use anyhow::{Result, anyhow};
 use sordini_client::Address;
@@ -17,6 +17,8 @@ const LITERAL: &str = "Its ${...} names no config provider, so that literal text
     To read an environment variable, declare a provider and write ${PROVIDER:VARIABLE}.";
 
 const FIXED: &str = "It has no effect: a development or test broker sets this itself.";
+
+const NO_HTTP: &str = "It has no effect: only `sordini serve` reads the http.* keys.";
 
 /// Values by key.
 pub type Keys = BTreeMap<String, String>;
@@ -129,6 +131,11 @@ impl Properties {
         }
         for key in layout.fixed.iter().filter(|key| raw.remove(**key).is_some()) {
             given.warnings.push((key.to_string(), FIXED.into()));
+        }
+        if !layout.serves_http {
+            let is_http = |key: &str| key.starts_with(http::PREFIX) && table::broker(key).is_some();
+            let dropped = raw.extract_if(.., |key, _| is_http(key));
+            given.warnings.extend(dropped.map(|(key, _)| (key, NO_HTTP.into())));
         }
         for (key, value) in &layout.defaults {
             raw.entry(key.to_string()).or_insert_with(|| value.clone());

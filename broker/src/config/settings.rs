@@ -1,13 +1,14 @@
 //! Combines properties and overrides into listeners, cluster membership and a data directory.
 
+use super::http::{self, HttpSettings};
 use super::listeners::{self, Listener};
-use super::membership::{self, Join, Membership, SERVERS, VOTERS, list};
+use super::membership::{self, JOIN, Join, Membership, SERVERS, VOTERS, list};
 use super::ports::{self, Port};
 use super::properties::{Blame, ConfigError, Keys, Overrides};
 use super::protocols;
 use crate::certificates::{Certificates, HTTP, PEERS, PeerTls};
 use crate::store;
-use crate::{network_threads, resolve};
+use crate::{network_threads, resolve, users};
 use anyhow::{Context, Result, anyhow, ensure};
 use rustls::pki_types::ServerName;
 use sordini_client::{Address, error_chain};
@@ -37,6 +38,7 @@ pub struct Settings {
     advertised: Vec<Listener>,
     /// The listener whose TLS keys secure the peer port.
     peer_tls: Option<String>,
+    http: Option<Address>,
     https: bool,
     /// The client listeners; port 0 selects a free port.
     pub listen: Vec<Listener>,
@@ -58,9 +60,10 @@ impl Settings {
         let id = |key: &str| given.get(key)?.parse().ok().filter(|id| *id >= 0);
         let node = NodeId(id("node.id").or(id("broker.id")).unwrap_or(1));
         let mut warnings = Vec::new();
+        let via = Join::servers(given, overrides)?;
         let mut membership = match Membership::read(given, node, overrides.peers.as_ref()) {
             // Decided below, once the listeners are known.
-            _ if !overrides.join.is_empty() => Membership::Alone,
+            _ if !via.is_empty() => Membership::Alone,
             // Older releases ignored these keys, and their data must stay reachable.
             Err(ConfigError { key, error })
                 if overrides.peers.is_none() && membership::is_single_node(&data) =>
@@ -102,18 +105,26 @@ impl Settings {
             }
             None => listeners::advertised(given, &listen).blame("advertised.listeners")?,
         };
-        if !overrides.join.is_empty() {
+        if !via.is_empty() {
             let mut announced = advertised.iter().filter(|l| !l.address.host.is_empty());
             let client = (&listen[0].address, announced.next().map(|l| l.address.host.as_str()));
-            membership = Membership::Joining(Join::read(given, node, overrides, client).blame("")?);
+            let join = Join::read(given, node, (via, overrides.peers.as_ref()), client);
+            let source = if overrides.join.is_empty() { JOIN } else { "" };
+            membership = Membership::Joining(join.blame(source)?);
         }
         let peer_tls = if membership == Membership::Alone { None } else { ports::peer_tls(given)? };
-        let (given, https) = (given.clone(), overrides.https);
+        let http = http::address(given)?;
+        if http.is_none() {
+            warnings.extend(http::without_port(given));
+        }
+        let https = overrides.https || http.is_some() && http::is_on(given, HttpSettings::TLS);
+        let given = given.clone();
         let has_other_tls = peer_tls.is_some() || https;
         let mut settings = Settings {
             given,
             advertised,
             peer_tls,
+            http,
             https,
             listen,
             data,
@@ -137,9 +148,12 @@ impl Settings {
 
     /// Membership keys that another setting overrides.
     fn overridden(&self, overrides: &Overrides) -> Vec<(String, String)> {
-        let named = [VOTERS, SERVERS].into_iter().filter(|key| !list(&self.given, key).is_empty());
+        let is_set = |key: &&str| !list(&self.given, key).is_empty();
+        let named = [JOIN, VOTERS, SERVERS].into_iter().filter(is_set);
         let option = overrides.join.first().map(|_| "--join");
-        let option = option.or(overrides.peers.as_ref().map(|_| "--peers"));
+        // For a node that joins, `--peers` gives only its own address.
+        let peers = overrides.peers.as_ref().filter(|_| !is_set(&JOIN));
+        let option = option.or(peers.map(|_| "--peers"));
         let mut named = option.into_iter().chain(named);
         let winner = named.next().unwrap_or_default();
         named.map(|key| (key.into(), format!("It has no effect: {winner} wins."))).collect()
@@ -167,7 +181,7 @@ impl Settings {
                 Some(_) if lacks_protocol => format!("that listener uses {protocol}"),
                 None if of.eq_ignore_ascii_case(HTTP) => match row.name.starts_with("ssl.") {
                     true if self.https => continue,
-                    true => "the HTTP port uses TLS only with --http-tls".into(),
+                    true => "the HTTP port uses TLS only with http.tls.enable=true".into(),
                     false => "the HTTP port takes only ssl.* keys".into(),
                 },
                 None if is_cluster && lacks_protocol => format!("the peer port uses {protocol}"),
@@ -298,7 +312,25 @@ impl Settings {
         }
         let hosts = Arc::new(RwLock::new(hosts));
         let peers = self.peer_tls.clone().map(|listener| PeerTls { listener, hosts });
-        Ok((config, Certificates::read(&self.given, &self.listen, peers, self.https).blame("")?))
+        let certificates = Certificates::read(&self.given, &self.listen, peers, self.https);
+        let certificates = certificates.blame("")?;
+        if let Some(http) = self.http(&config, &certificates) {
+            ports::distinct(&[self.ports(), vec![http.port()]].concat())
+                .blame(HttpSettings::ADDRESS)?;
+        }
+        Ok((config, certificates))
+    }
+
+    /// The HTTP port, if there is one.
+    pub fn http(&self, config: &BrokerConfig, certificates: &Certificates) -> Option<HttpSettings> {
+        let has_users = !users::methods(config, certificates).is_empty();
+        Some(HttpSettings::new(self.http.clone()?, &self.given, has_users, self.is_secured(config)))
+    }
+
+    /// Whether there is an authorizer, or every client listener authenticates.
+    pub fn is_secured(&self, config: &BrokerConfig) -> bool {
+        let is_open = |listener: &Listener| Port::of_clients(listener, &self.given).is_open;
+        config.authorizer.is_some() || !self.listen.iter().any(is_open)
     }
 
     /// The core's configuration, given the bound address of each listener.

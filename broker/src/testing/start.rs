@@ -149,7 +149,7 @@ fn configure(
             ports.len()
         );
     }
-    let Layout { defaults, fixed, store } = &mut builder.layout;
+    let Layout { defaults, fixed, store, .. } = &mut builder.layout;
     *store = DefaultStore::Temporary(Arc::default());
     defaults.extend(DEFAULTS.map(|(key, value)| (key, value.into())));
     defaults.push(("default.replication.factor", ports.len().min(3).to_string()));

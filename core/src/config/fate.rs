@@ -85,13 +85,15 @@ pub fn is_critical(name: &str) -> bool {
         "encryption", "flush", "insync", "isr", "jaas", "keystore", "listener", "listeners",
         "principal", "quorum", "roles", "sasl", "security", "ssl", "super", "tls", "truststore",
     ];
-    const KEYS: [&str; 9] = [
+    const KEYS: [&str; 11] = [
         "alter.config.policy.class.name",
         "broker.id",
         "broker.rack",
         "cluster.id",
         "create.topic.policy.class.name",
         "default.replication.factor",
+        "http.metrics.token",
+        "http.token",
         "log.dir",
         "log.dirs",
         "node.id",

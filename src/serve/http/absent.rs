@@ -1,13 +1,17 @@
 //! Stands in for the HTTP server in a build without it. No `HttpServer` can exist.
 
-use super::HttpArgs;
 use anyhow::Result;
 use sordini_broker::Monitor;
+use sordini_broker::config::HttpSettings;
 use sordini_client::{Address, Security};
 use std::net::SocketAddr;
 
-pub fn bind(address: &Address, _: &HttpArgs, _: bool) -> Result<HttpServer> {
-    bind_for_development(address)
+pub fn check(settings: &HttpSettings) -> Result<()> {
+    bind(settings).map(drop)
+}
+
+pub fn bind(settings: &HttpSettings) -> Result<HttpServer> {
+    bind_for_development(&settings.address)
 }
 
 pub fn bind_for_development(_: &Address) -> Result<HttpServer> {

@@ -1,25 +1,40 @@
 //! Binds the HTTP server.
 
-use super::{HttpArgs, METRICS_TOKEN_VARIABLE, TOKEN_VARIABLE};
-use anyhow::{Result, ensure};
+use super::TOKEN_VARIABLE;
+use anyhow::{Result, anyhow, ensure};
+use sordini_broker::config::HttpSettings;
 use sordini_broker::resolve;
 use sordini_client::Address;
 use sordini_http::HttpConfig;
 pub use sordini_http::HttpServer;
+use std::net::SocketAddr;
+
+/// The address and the options of the port of `sordini serve`, unless it would refuse them.
+pub fn check(settings: &HttpSettings) -> Result<(SocketAddr, HttpConfig)> {
+    let address = resolve(&settings.address).map_err(|_| {
+        anyhow!(
+            "cannot resolve the host of the HTTP port {}; use an IP address such as 127.0.0.1, or \
+             0.0.0.0 for all interfaces",
+            settings.address
+        )
+    })?;
+    let config = HttpConfig {
+        token: settings.token.clone(),
+        metrics_token: settings.metrics_token.clone(),
+        has_users: settings.has_users,
+        messages: settings.messages,
+        writes: settings.writes || settings.admin,
+        rest: settings.rest,
+    };
+    config.check(address, settings.is_secured)?;
+    Ok((address, config))
+}
 
 /// Binds the port of `sordini serve`.
-pub fn bind(address: &Address, args: &HttpArgs, has_users: bool) -> Result<HttpServer> {
-    let token = |given: &Option<String>, name| given.clone().or_else(|| std::env::var(name).ok());
-    let config = HttpConfig {
-        token: token(&args.http_token, TOKEN_VARIABLE),
-        metrics_token: token(&args.http_metrics_token, METRICS_TOKEN_VARIABLE),
-        has_users,
-        messages: args.http_messages,
-        writes: args.http_writes || args.http_admin,
-        rest: args.http_rest,
-    };
-    let server = HttpServer::bind(resolve(address)?, config)?;
-    Ok(if args.http_admin { server.allow_admin() } else { server })
+pub fn bind(settings: &HttpSettings) -> Result<HttpServer> {
+    let (address, config) = check(settings)?;
+    let server = HttpServer::bind(address, config)?;
+    Ok(if settings.admin { server.allow_admin() } else { server })
 }
 
 /// Binds a port that offers everything, for `sordini dev`.

@@ -4,6 +4,7 @@
 //! a request if a round that began after the request has succeeded. Requests share rounds.
 
 use super::{TOPIC, is_transient};
+use crate::caller::LACKS_SECURITY;
 use crate::error::ApiError;
 use crate::registry::state::State;
 use anyhow::Result;
@@ -141,10 +142,12 @@ impl Progress {
         gives_up.then(|| {
             let stalled = || anyhow::anyhow!("its leader does not respond").into();
             let cause = status.error.clone().map_or_else(stalled, |(error, _)| error);
-            let why = format!(
-                "the topic {TOPIC} is unavailable, so only known schemas are served: {}",
-                cause.message
-            );
+            let why = match cause.message.as_str() {
+                LACKS_SECURITY => cause.message,
+                why => format!(
+                    "the topic {TOPIC} is unavailable, so only known schemas are served: {why}"
+                ),
+            };
             Snapshot { state: status.state.clone(), outage: Some(ApiError::new(cause.code, why)) }
         })
     }
