@@ -103,7 +103,14 @@ export type Details = Record<string, unknown>;
 
 /** A likely mistake of the application, with the fields of a finding. */
 export interface Bug extends Details {
-  kind: "committed_unprocessed" | "no_idempotence" | "write_not_retried" | "read_uncommitted";
+  kind:
+    | "committed_unprocessed"
+    | "no_idempotence"
+    | "write_not_retried"
+    | "read_uncommitted"
+    | "processed_twice"
+    | "reset_to_latest"
+    | "client_quiet";
   text: string;
   remedy: string;
 }

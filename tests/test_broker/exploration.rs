@@ -1,5 +1,6 @@
 //! Exploration over HTTP, and the attached server that test runners start.
 
+mod absence;
 mod failures;
 
 use crate::process::{line_with, spawn, until};

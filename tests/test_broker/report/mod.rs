@@ -2,6 +2,7 @@
 
 mod bugs;
 mod log;
+mod repeated;
 mod script;
 
 use crate::process::until;

@@ -95,6 +95,21 @@ pub const SHARE_MOMENTS: &[Moment] = &[
         "After a client's {} acknowledgement is stored, and before its response"),
 ];
 
+/// Where a member goes away: with records in its hands, or between batches.
+#[rustfmt::skip]
+pub const ABSENCE_MOMENTS: &[Moment] = &[
+    moment(3, (After, FETCHES), About::Partition, &[],
+        "While a member's {} fetch with records is on its way").with_records(),
+    moment(2, (Before, COMMITS), About::Group, &[],
+        "Between a fetch and a member's {} offset commit"),
+    moment(2, (Before, HEARTBEATS), About::Group, &[], "At a member's {} heartbeat"),
+];
+
+/// Where producers become slow, so that input still arrives when a member has gone away.
+pub const SLOW_MOMENTS: &[Moment] =
+    &[moment(1, (Before, &["Produce"]), About::Partition, &[], "From a client's {} write on")
+        .at_start()];
+
 /// The moments of all clients. Changing this table changes what every seed means.
 #[rustfmt::skip]
 pub const MOMENTS: &[Moment] = &[

@@ -4,7 +4,9 @@
 //! character. Every fault ends, and at most one takes a node away, so a majority remains.
 
 use super::hidden::{FINAL_MOMENTS, TRANSACTION_AGE};
-use super::moments::{About, FETCHES, MOMENTS, Moment, NEED_ACKS_ALL, SHARE_MOMENTS};
+use super::moments::{ABSENCE_MOMENTS, FETCHES, MOMENTS, SHARE_MOMENTS, SLOW_MOMENTS};
+use super::moments::{About, Moment, NEED_ACKS_ALL};
+use crate::testing::fault::BEYOND_SESSION;
 use crate::testing::{Action, Fault, FaultKind, When};
 use serde_json::{Value, json};
 use sordini_sim_disk::chance::Chance;
@@ -23,8 +25,10 @@ enum Kind {
     Restart,
     NodeFailure,
     Move,
-    /// Not one of `KINDS`: it is drawn on top of them.
+    // These are not among `KINDS`: they are drawn on top of them.
     Final,
+    Absence,
+    SlowInput,
 }
 
 const KINDS: [Kind; 8] = [
@@ -58,6 +62,18 @@ pub(super) fn fits(fault: &Fault, nodes: usize) -> bool {
 
 /// The faults of `seed` for a broker with enough nodes for all of them.
 pub(super) fn draw(seed: u64, transient_only: bool) -> Vec<Fault> {
+    let mut faults = draw_disruptions(seed, transient_only);
+    // The oldest due fault strikes, so the others come first and keep their moments.
+    let chance = &mut Chance::new(seed, 3);
+    if chance.odds(1, 3) {
+        faults.push(fault(Kind::Absence, ABSENCE_MOMENTS, chance));
+        faults.push(fault(Kind::SlowInput, SLOW_MOMENTS, chance));
+    }
+    faults
+}
+
+/// All of them but a member's absence.
+fn draw_disruptions(seed: u64, transient_only: bool) -> Vec<Fault> {
     let chance = &mut Chance::new(seed, 0);
     let mut kinds = KINDS.to_vec();
     for _ in 0..chance.within(2..6) {
@@ -94,7 +110,8 @@ impl Kind {
             Kind::Rebalance if moment.apis == FETCHES => moment.has_records,
             Kind::Rebalance => moment.about == About::Group && moment.apis != ["JoinGroup"],
             Kind::Restart | Kind::Move => moment.about != About::Cluster,
-            Kind::Disconnect | Kind::Delay | Kind::NodeFailure | Kind::Final => true,
+            Kind::Disconnect | Kind::Delay | Kind::NodeFailure => true,
+            Kind::Final | Kind::Absence | Kind::SlowInput => true,
         }
     }
 }
@@ -174,6 +191,16 @@ fn effect(kind: Kind, moment: &Moment, chance: &mut Chance) -> (Value, String) {
         Kind::Rebalance => {
             (action(json!({ "do": "rebalance" })), "the member is evicted from its group".into())
         }
+        Kind::Absence => {
+            let time = chance.pick(&["500ms", "1s", "2s", "3s"]);
+            let words = format!("the member goes away, for {time} beyond the end of its session");
+            (once(json!({ "delay": format!("{BEYOND_SESSION}{time}") })), words)
+        }
+        Kind::SlowInput => {
+            let (delay, time) = (chance.pick(&["30ms", "100ms"]), chance.pick(&["2s", "5s"]));
+            let words = format!("producers are slow: for {time}, each write takes {delay}");
+            (json!({ "do": { "delay": delay }, "for": time }), words)
+        }
         Kind::Restart => (once(json!("restart")), "the application is killed and restarted".into()),
         Kind::NodeFailure => {
             let time = chance.pick(&["300ms", "1s", "3s"]);
@@ -221,7 +248,7 @@ mod tests {
             let faults = schedule(seed, 3);
             assert_eq!(faults, schedule(seed, 3));
             assert_eq!(parse_faults(&format_faults(&faults)).unwrap(), faults);
-            assert!((3..=9).contains(&faults.len()), "seed {seed}");
+            assert!((3..=11).contains(&faults.len()), "seed {seed}");
             assert!(schedule(seed, 1).len() >= 3, "seed {seed}");
             for Fault { matches, note, .. } in faults {
                 assert_eq!((matches.topic, matches.client, matches.group), (None, None, None));
@@ -304,10 +331,26 @@ mod tests {
     }
 
     #[test]
+    fn fifty_seeds_draw_an_absence_at_each_moment_after_their_other_faults() {
+        let mut places = BTreeSet::new();
+        for (seed, transient_only) in (1..=50).flat_map(|seed| [(seed, false), (seed, true)]) {
+            let (all, others) =
+                (draw(seed, transient_only), draw_disruptions(seed, transient_only));
+            assert!(all.starts_with(&others), "seed {seed}");
+            if let [absence, slow] = &all[others.len()..] {
+                assert!(matches!(&absence.kind, FaultKind::Delay(d) if d.starts_with("session+")));
+                assert!(slow.matches.api == ["Produce"] && slow.duration.is_some());
+                places.insert(absence.matches.api.clone());
+            }
+        }
+        assert_eq!(places.len(), ABSENCE_MOMENTS.len());
+    }
+
+    #[test]
     fn fifty_seeds_draw_every_final_fault_and_faults_for_acknowledgements() {
         let (mut finals, mut acknowledgements) = (BTreeSet::new(), BTreeSet::new());
         for seed in 1..=50 {
-            let (all, transient) = (draw(seed, false), draw(seed, true));
+            let (all, transient) = (draw_disruptions(seed, false), draw_disruptions(seed, true));
             assert!(all.starts_with(&transient), "seed {seed}");
             let place = |fault: &Fault| (fault.matches.api.join(","), fault.when == When::After);
             finals.extend(all[transient.len()..].iter().map(place));

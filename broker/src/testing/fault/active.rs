@@ -56,6 +56,11 @@ impl ActiveFault {
         Ok(ActiveFault { fault, rule, clients: ByClient::default(), hits: 0, first_hit: None })
     }
 
+    /// Whether it hits only members of groups.
+    pub fn needs_member(&self) -> bool {
+        matches!(self.rule.effect, Effect::Absence(_))
+    }
+
     /// Whether it was an outage, and that has ended.
     pub fn has_expired(&self, now: Instant) -> bool {
         let outage = self.first_hit.zip(self.rule.outage);

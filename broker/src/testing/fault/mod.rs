@@ -10,8 +10,8 @@ mod tests;
 pub(super) use active::{ActiveFault, Hit, Probe};
 pub(super) use clients::ByClient;
 pub(super) use pattern::glob_matches;
-pub(super) use rule::Effect;
 pub use rule::parse_duration;
+pub(super) use rule::{BEYOND_SESSION, Effect};
 
 use super::Action;
 use serde::de::Error;
@@ -196,7 +196,9 @@ pub enum When {
 pub enum FaultKind {
     /// Responds with this error, by its Kafka name, for the matching topics and partitions.
     Error(String),
-    /// Delays the request or its response: `500ms`, `2s`.
+    /// Delays the request or its response: `500ms`, `2s`. With `session+2s`, it hits only members
+    /// of groups: the session ends at once, and the client's fetches and group requests are held
+    /// for 2 s.
     Delay(String),
     /// Limits the connection to so many bytes per second, such as `64KiB`, until the fault ends.
     Throttle(#[serde(deserialize_with = "read_rate")] String),

@@ -7,11 +7,16 @@ use sordini_wire::api::{APIS, ApiKey};
 use sordini_wire::error::{ERRORS, ErrorCode};
 use std::time::Duration;
 
+/// Begins a delay that outlasts the session of a group's member.
+pub const BEYOND_SESSION: &str = "session+";
+
 /// A [`FaultKind`] with its argument parsed.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
     Error(ErrorCode),
     Delay(Duration),
+    /// Evicts the member, and keeps it away for this long.
+    Absence(Duration),
     /// Bytes per second.
     Throttle(u64),
     Action(Action),
@@ -75,7 +80,10 @@ fn parse_effect(fault: &Fault, apis: &[ApiKey]) -> Result<Effect, String> {
             }
             Effect::Error(code)
         }
-        FaultKind::Delay(text) => Effect::Delay(parse_duration(text)?),
+        FaultKind::Delay(text) => match text.strip_prefix(BEYOND_SESSION) {
+            Some(rest) => Effect::Absence(parse_duration(rest)?),
+            None => Effect::Delay(parse_duration(text)?),
+        },
         FaultKind::Throttle(text) => Effect::Throttle(parse_rate(text)?),
         FaultKind::Action(action) => {
             check_action(action, apis)?;

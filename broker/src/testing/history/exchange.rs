@@ -78,7 +78,7 @@ impl History {
             line,
             call: (seen.key, seen.version),
             expects_response: !seen.subject.has_no_response(),
-            ticket: ledger.request(origin, seen, request),
+            ticket: ledger.request(origin, seen, request, ms),
             is_hit: false,
             own: None,
             topics,
@@ -201,9 +201,7 @@ impl Exchange {
                     error_name(result.error).filter(|e| Some(*e) != listed.error);
             });
         });
-        if let Some(response) = changed.or(own) {
-            ledger.delivered(&self.ticket, &response);
-        }
+        ledger.delivered(&self.ticket, &changed.or(own).unwrap_or_default(), self.history.now_ms());
     }
 }
 

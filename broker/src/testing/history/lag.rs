@@ -53,6 +53,7 @@ impl TestBroker {
     /// One step of [`TestBroker::lag`] with `left` to wait: its result, or after a pause `None`.
     pub fn poll_lag(&self, group: &str, topics: &[&str], left: Duration) -> Result<Option<Lag>> {
         let started = Instant::now();
+        self.history().lock().ledger.expect_commits(group);
         let result =
             scan::with_cluster(self, LEADER_TIMEOUT, |c| measure(c, self.history(), group, topics));
         let is_over = started.elapsed() >= left;

@@ -4,8 +4,10 @@
 //! that were "never delivered". So the ledger stops recording when it is full.
 
 use super::IncomingRequest;
+use super::activity::{Activity, LinkId, Settles};
 use super::decode::{Batch, Fingerprint, Partition, ProducerId, Request, Response};
 use super::readers::Readers;
+use super::resets::Resets;
 use serde_json::Value;
 use sordini_wire::api::ApiKey;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -102,6 +104,8 @@ pub(super) struct Ticket {
     origin: Origin,
     tick: Tick,
     entries: Entries,
+    connection: LinkId,
+    settles: Option<Settles>,
 }
 
 enum Entries {
@@ -110,6 +114,7 @@ enum Entries {
     Commits(Range<usize>),
     Fetch { reader: usize, read_uncommitted: bool },
     OffsetFetch { group: Arc<str> },
+    ListOffsets,
     EndTxn { transaction: ProducerId, commit: bool },
 }
 
@@ -127,6 +132,10 @@ pub(super) struct Ledger {
     /// The client IDs that have acted for each group.
     pub members: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
     pub readers: Readers,
+    pub resets: Resets,
+    pub activity: Activity,
+    /// The groups whose lag a test has asked for.
+    pub awaited: BTreeSet<Arc<str>>,
 }
 
 impl Ledger {
@@ -141,17 +150,25 @@ impl Ledger {
     }
 
     fn has_room(&mut self, line: u64) -> bool {
-        if self.bytes + self.readers.bytes > BYTES_MAX {
+        if self.bytes + self.readers.bytes + self.resets.bytes + self.activity.bytes > BYTES_MAX {
             self.full_at.get_or_insert(line);
         }
         self.full_at.is_none()
     }
 
-    pub fn request(&mut self, origin: Origin, seen: &IncomingRequest<'_>, asks: Request) -> Ticket {
-        let mut ticket = Ticket { origin, tick: self.next_tick(), entries: Entries::None };
+    pub fn request(
+        &mut self,
+        origin: Origin,
+        seen: &IncomingRequest<'_>,
+        asks: Request,
+        ms: u64,
+    ) -> Ticket {
+        let (tick, connection) = (self.next_tick(), (seen.node, seen.connection));
+        let mut ticket = Ticket { origin, tick, entries: Entries::None, connection, settles: None };
         if !self.has_room(ticket.origin.line) {
             return ticket;
         }
+        ticket.settles = self.activity.request(&ticket.origin, seen, (tick, ms));
         let client = ticket.origin.client.clone();
         let group: Arc<str> = seen.subject.group.as_deref().unwrap_or_default().into();
         if !group.is_empty()
@@ -159,10 +176,10 @@ impl Ledger {
         {
             self.bytes += 2 * ENTRY_BYTES + group.len() + client.len();
         }
-        let connection = (seen.node, seen.connection);
         ticket.entries = match asks {
             Request::Produce(batches) => self.produce(&ticket, seen, batches),
             Request::Fetch { offsets, read_uncommitted } => {
+                self.resets.fetch(&ticket.origin, tick, &offsets);
                 let reader = self.readers.fetch(connection, &client, offsets);
                 Entries::Fetch { reader, read_uncommitted }
             }
@@ -173,6 +190,7 @@ impl Ledger {
             Request::EndTxn { transaction, commit } => Entries::EndTxn { transaction, commit },
             Request::Share(_) => Entries::None,
             Request::Other if seen.key == ApiKey::OFFSET_FETCH => Entries::OffsetFetch { group },
+            Request::Other if seen.key == ApiKey::LIST_OFFSETS => Entries::ListOffsets,
             Request::Other => {
                 // Clients begin with it, and a restarted node reuses the numbers of connections.
                 if seen.key == ApiKey::API_VERSIONS {
@@ -262,6 +280,13 @@ impl Ledger {
         }
     }
 
+    /// A test asks for a group's lag, so it expects the group to commit.
+    pub fn expect_commits(&mut self, group: &str) {
+        if self.bytes < BYTES_MAX && self.awaited.insert(group.into()) {
+            self.bytes += ENTRY_BYTES + group.len();
+        }
+    }
+
     pub fn hit(&mut self, ticket: &Ticket, number: u64, ms: u64) {
         let Origin { line, client, key } = ticket.origin.clone();
         if !self.has_room(line) {
@@ -312,7 +337,9 @@ impl Ledger {
     }
 
     /// Takes the response that the client was sent.
-    pub fn delivered(&mut self, ticket: &Ticket, response: &Response) {
+    pub fn delivered(&mut self, ticket: &Ticket, response: &Response, ms: u64) {
+        let (request, settles) = ((ticket.connection, &ticket.origin), ticket.settles.as_ref());
+        self.activity.responded(request, settles, &response.errors, (ticket.tick, ms));
         let results = by_partition(response);
         let told = |p: &Partition| results.get(&(&*p.topic, p.index)).map(|(error, _)| *error);
         let client = &ticket.origin.client;
@@ -347,6 +374,12 @@ impl Ledger {
                 for result in response.partitions.iter().filter(|result| result.error == 0) {
                     let group = result.group.as_ref().unwrap_or(group);
                     self.readers.looked_up(client, group, &result.partition, result.offset);
+                    self.resets.looked_up(client, group, &result.partition, result.offset);
+                }
+            }
+            Entries::ListOffsets => {
+                for result in response.partitions.iter().filter(|result| result.error == 0) {
+                    self.resets.listed(client, &result.partition, result.offset);
                 }
             }
             Entries::EndTxn { .. } | Entries::None => {}

@@ -4,6 +4,7 @@
 //! [`ledger`] what clients sent, received and committed. The [`report`] compares the ledger with
 //! what the partitions hold.
 
+mod activity;
 mod decode;
 mod exchange;
 mod lag;
@@ -12,6 +13,7 @@ mod log;
 mod readers;
 mod records;
 mod report;
+mod resets;
 mod scan;
 mod timeline;
 
@@ -52,6 +54,9 @@ pub struct History {
     started: Instant,
     state: Mutex<State>,
     since: Mutex<Since>,
+    /// Lets a test pass time without waiting.
+    #[cfg(test)]
+    skipped_ms: std::sync::atomic::AtomicU64,
 }
 
 #[derive(Default)]
@@ -71,7 +76,13 @@ struct Since {
 
 impl History {
     pub(super) fn new() -> History {
-        History { started: Instant::now(), state: Mutex::default(), since: Mutex::default() }
+        History {
+            started: Instant::now(),
+            state: Mutex::default(),
+            since: Mutex::default(),
+            #[cfg(test)]
+            skipped_ms: Default::default(),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -83,7 +94,16 @@ impl History {
     }
 
     fn now_ms(&self) -> u64 {
-        self.started.elapsed().as_millis() as u64
+        let ms = self.started.elapsed().as_millis() as u64;
+        #[cfg(test)]
+        let ms = ms + self.skipped_ms.load(std::sync::atomic::Ordering::Relaxed);
+        ms
+    }
+
+    /// Notes the end of a client's connection.
+    pub(super) fn closed(&self, node: i32, connection: u64, is_by_client: bool) {
+        let end = activity::End { ms: self.now_ms(), is_by_client };
+        self.lock().ledger.activity.closed((node, connection), end);
     }
 
     /// Tells whether a transaction without a marker in a later read was already committed or

@@ -35,6 +35,8 @@ pub struct Connection {
     closing: Option<CloseReason>,
     /// The connection is gone. The broker is told when it has handled what the client had sent.
     closed: Option<CloseReason>,
+    /// Whether the broker or a fault has closed it, and not the client.
+    pub is_closed_here: bool,
 }
 
 enum Stage {
@@ -52,6 +54,8 @@ enum Stage {
 enum Pause {
     Until(Mono),
     Action(Hold),
+    /// Until the action has ended, and then until this time.
+    Absence(Hold, Mono),
     /// The connection is closed when this ends.
     Restart(Hold),
 }
@@ -69,6 +73,7 @@ impl Connection {
             unsent: 0,
             closing: None,
             closed: None,
+            is_closed_here: false,
         }
     }
 
@@ -135,11 +140,14 @@ impl Connection {
     fn wait(&mut self, context: &mut Context<'_>) -> Option<Progress> {
         match self.pause.as_ref()? {
             Pause::Until(due) if context.now < *due => return Some(Progress::Until(*due)),
-            Pause::Action(hold) | Pause::Restart(hold) if !hold.is_released() => {
+            Pause::Absence(_, due) if context.now < *due => return Some(Progress::Until(*due)),
+            Pause::Action(hold) | Pause::Absence(hold, _) | Pause::Restart(hold)
+                if !hold.is_released() =>
+            {
                 return Some(Progress::Until(context.now + HOLD_INTERVAL));
             }
             Pause::Restart(_) => self.disconnect(context),
-            Pause::Until(_) | Pause::Action(_) => self.pause = None,
+            Pause::Until(_) | Pause::Action(_) | Pause::Absence(..) => self.pause = None,
         }
         None
     }
@@ -239,6 +247,9 @@ impl Connection {
                 self.throttle = Some(Throttle { fault, bytes_per_second });
             }
             Strike::Action(hold) => self.pause = Some(Pause::Action(hold)),
+            Strike::Absence(hold, time) => {
+                self.pause = Some(Pause::Absence(hold, context.now + time))
+            }
             Strike::Restart(hold) => self.pause = Some(Pause::Restart(hold)),
             Strike::Silence => {
                 self.mute();
@@ -294,6 +305,7 @@ impl Connection {
     /// Closes the connection after what has been sent.
     fn close(&mut self, why: CloseReason, context: &mut Context<'_>) {
         self.mute();
+        self.is_closed_here |= self.closed.is_none();
         context.net.push(NetOp::Close { conn: context.conn, why });
     }
 

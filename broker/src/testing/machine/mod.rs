@@ -57,6 +57,13 @@ enum Progress {
     Blocked,
 }
 
+/// A node that halts takes its connections with it.
+impl Drop for FaultyMachine {
+    fn drop(&mut self) {
+        self.conns.keys().for_each(|conn| self.history.closed(self.node, conn.0, false));
+    }
+}
+
 impl HasShard for FaultyMachine {
     fn shard(&self) -> &Shard {
         self.inner.shard()
@@ -165,6 +172,7 @@ impl FaultyMachine {
                 Progress::Again => {}
                 Progress::Tell(event) => {
                     if matches!(event, Event::Closed { .. }) {
+                        self.history.closed(self.node, conn.0, !connection.is_closed_here);
                         self.conns.remove(&conn);
                         self.ready.remove(&conn);
                     }

@@ -49,6 +49,11 @@ impl AimedActions {
         known.transactional_id = short(&subject.transactional_id).or(known.transactional_id.take());
     }
 
+    /// Whether a client has named itself as the member of a group.
+    pub fn is_member(&mut self, client: &str) -> bool {
+        self.identities.entry(client).member.is_some()
+    }
+
     /// Aims an action at the matching part of a request, and else at what is known of its client.
     pub fn aim(&mut self, action: &Action, request: &IncomingRequest<'_>, scope: &Scope) -> Launch {
         let (item, text) = (scope.first.as_ref(), |id: &Str| id.to_string());

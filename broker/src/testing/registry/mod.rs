@@ -1,5 +1,6 @@
 //! The injected faults of a test broker, shared by all its nodes.
 
+mod absences;
 mod aimed;
 mod applications;
 mod hold;
@@ -10,7 +11,8 @@ pub(super) use hold::Hold;
 use super::fault::{ActiveFault, Effect, Fault, FaultKind, Hit, Probe, When, glob_matches};
 use super::history::History;
 use super::responses::Scope;
-use super::{Operator, TestBroker};
+use super::{Action, Operator, TestBroker};
+use absences::Absences;
 use aimed::{AimedActions, Launch};
 use anyhow::{bail, ensure};
 use sordini_wire::error::ErrorCode;
@@ -44,6 +46,7 @@ struct Inner {
     spared: Vec<String>,
     nodes: BTreeSet<i32>,
     actions: AimedActions,
+    absences: Absences,
 }
 
 /// The result of a hit. Actions and restarts are reserved under the lock, so that neither `calm`
@@ -51,6 +54,7 @@ struct Inner {
 enum Decision {
     Strike(Strike),
     Action(Launch),
+    Absence(Launch, Duration),
     Restart { application: u64, restart: Restart },
 }
 
@@ -58,8 +62,13 @@ enum Decision {
 pub(super) enum Strike {
     Error(Scope, ErrorCode),
     Delay(Duration),
-    Throttle { fault: u64, bytes_per_second: u64 },
+    Throttle {
+        fault: u64,
+        bytes_per_second: u64,
+    },
     Action(Hold),
+    /// Waits for the eviction, and at least this long.
+    Absence(Hold, Duration),
     Restart(Hold),
     Disconnect,
     Cut,
@@ -115,6 +124,7 @@ impl FaultRegistry {
         let strike = match decision {
             Decision::Strike(strike) => strike,
             Decision::Action(launch) => Strike::Action(launch.start(history)),
+            Decision::Absence(launch, duration) => Strike::Absence(launch.start(history), duration),
             Decision::Restart { application, restart } => {
                 Strike::Restart(self.applications.start(application, restart, history))
             }
@@ -131,8 +141,17 @@ impl FaultRegistry {
         }
         if probe.when == When::Before {
             inner.actions.observe(probe.request);
+            let held = inner.absences.hold(probe.request, probe.now);
+            if let Some((fault, left)) = held.filter(|(fault, _)| inner.faults.contains_key(fault))
+            {
+                return Some((fault, Decision::Strike(Strike::Delay(left))));
+            }
         }
-        let (hit, application) = inner.faults.iter_mut().find_map(|(number, active)| {
+        let Inner { faults, actions, .. } = &mut *inner;
+        let (hit, application) = faults.iter_mut().find_map(|(number, active)| {
+            if active.needs_member() && !actions.is_member(client) {
+                return None;
+            }
             let application = match active.fault.kind {
                 FaultKind::Restart => Some(self.applications.idle(client)?),
                 _ => None,
@@ -147,6 +166,12 @@ impl FaultRegistry {
             Effect::Action(action) => {
                 let launch = inner.actions.aim(&action, probe.request, &scope);
                 return Some((fault, Decision::Action(launch)));
+            }
+            Effect::Absence(duration) => {
+                inner.absences.begin(client, fault, probe.now, duration);
+                let eviction = Action::Rebalance { group: None, member: None };
+                let launch = inner.actions.aim(&eviction, probe.request, &scope);
+                return Some((fault, Decision::Absence(launch, duration)));
             }
             Effect::Restart => {
                 let reserve = |id| Some((id, self.applications.reserve(id)?));

@@ -57,6 +57,8 @@ pub struct Subject {
     pub transactional_id: Option<Str>,
     /// The group member that sent it.
     pub member: Option<Str>,
+    /// Whether that member leaves its group with it.
+    pub is_leaving: bool,
     /// The `acks` of a Produce.
     pub acks: Option<i16>,
     /// Whether it is a Metadata request for no topic.
@@ -170,6 +172,7 @@ impl Subject {
             ApiKey::LEAVE_GROUP => {
                 let r: LeaveGroupRequest = request.decode()?;
                 let first = r.members.into_iter().next();
+                self.is_leaving = true;
                 self.add_member(r.group_id, first.map_or(r.member_id, |member| member.member_id));
             }
             ApiKey::SYNC_GROUP => {
@@ -178,6 +181,7 @@ impl Subject {
             }
             ApiKey::CONSUMER_GROUP_HEARTBEAT => {
                 let r: ConsumerGroupHeartbeatRequest = request.decode()?;
+                self.is_leaving = r.member_epoch < 0;
                 self.add_member(r.group_id, r.member_id);
             }
             ApiKey::SHARE_GROUP_HEARTBEAT => {
@@ -186,6 +190,7 @@ impl Subject {
             }
             ApiKey::STREAMS_GROUP_HEARTBEAT => {
                 let r: StreamsGroupHeartbeatRequest = request.decode()?;
+                self.is_leaving = r.member_epoch < 0;
                 self.add_member(r.group_id, r.member_id);
             }
             ApiKey::SHARE_FETCH => {

@@ -26,6 +26,13 @@ pub enum BugKind {
     /// A `read_uncommitted` consumer got records of transactions. The `reason` is their state:
     /// `aborted`, `open` or `committed`.
     ReadUncommitted,
+    /// A group that commits in transactions committed two outputs for one record.
+    ProcessedTwice,
+    /// A group without a committed offset started at the end of a partition a second time.
+    ResetToLatest,
+    /// After a fault, a client stayed but sent nothing more. The `reason` is what it left
+    /// unfinished: `join`, `member` or `transaction`. The `line` is that of its last request.
+    ClientQuiet,
 }
 
 /// A likely mistake of the application, and the records that show it.
@@ -47,6 +54,9 @@ impl BugKind {
             BugKind::NoIdempotence => "duplicates from a producer without idempotence",
             BugKind::WriteNotRetried => "a failed write was never retried",
             BugKind::ReadUncommitted => "read_uncommitted on a transactional topic",
+            BugKind::ProcessedTwice => "records processed twice despite transactions",
+            BugKind::ResetToLatest => "records skipped by auto.offset.reset=latest",
+            BugKind::ClientQuiet => "a client went quiet",
         }
     }
 
@@ -61,6 +71,17 @@ impl BugKind {
                  the caller learns of the failure, which the broker cannot see."
             }
             BugKind::ReadUncommitted => "set isolation.level=read_committed on the consumer.",
+            BugKind::ProcessedTwice => {
+                "drop the buffered records of partitions that are revoked or lost, and commit \
+                 offsets in the transaction that has their output."
+            }
+            BugKind::ResetToLatest => {
+                "set auto.offset.reset=earliest, or commit each position when it is assigned."
+            }
+            BugKind::ClientQuiet => {
+                "find where it waits. Some hangs are bugs of the client library; see \"Known \
+                 client hangs\" in docs/clients.md."
+            }
         }
     }
 }

@@ -77,7 +77,7 @@ fn delivered_twice(context: &Context<'_>, commits: &Commits<'_>, report: &mut Re
         for delivery in deliveries {
             // What an aborted transaction processed is meant to be processed again.
             while let Some(commit) = attempts.next_if(|commit| commit.tick < delivery.requested) {
-                let is_effective = commit.transaction.is_none() || has_committed(context, commit);
+                let is_effective = commit.transaction.is_none() || context.has_committed(commit);
                 if is_effective && delivered.contains(commit.offset.saturating_sub(1)) {
                     processed = processed.max(commit.offset);
                 }
@@ -114,11 +114,6 @@ fn delivered_twice(context: &Context<'_>, commits: &Commits<'_>, report: &mut Re
     }));
 }
 
-fn has_committed(context: &Context<'_>, commit: &Commit) -> bool {
-    let outcome = |producer| context.ledger.outcome(producer, commit.tick);
-    commit.is_accepted && commit.transaction.is_none_or(|producer| outcome(producer) == Some(true))
-}
-
 /// A group answers for the records from where it first read or stood, so starting at the latest
 /// offset skips nothing. To be safe, a delivery to any of its client IDs counts.
 fn committed_undelivered(context: &Context<'_>, commits: &Commits<'_>, report: &mut Report) {
@@ -129,7 +124,7 @@ fn committed_undelivered(context: &Context<'_>, commits: &Commits<'_>, report: &
     }
     let mut findings = Findings::new();
     for (key @ (group, partition), attempts) in commits {
-        let done: Vec<_> = attempts.iter().filter(|c| has_committed(context, c)).collect();
+        let done: Vec<_> = attempts.iter().filter(|c| context.has_committed(c)).collect();
         let (Some(last), Some(clients)) = (done.last(), ledger.members.get(*group)) else {
             continue;
         };

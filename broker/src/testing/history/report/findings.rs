@@ -3,7 +3,7 @@
 use super::stored::Stored;
 use super::{Cause, Finding, text};
 use crate::testing::history::decode::Partition;
-use crate::testing::history::ledger::{Ledger, Origin, Tick, What};
+use crate::testing::history::ledger::{Commit, Ledger, Origin, Tick, What};
 use std::collections::BTreeMap;
 
 /// The most findings of one kind.
@@ -18,11 +18,19 @@ pub(super) struct Context<'a> {
     pub started: Tick,
     /// Only what happened after this tick is reported.
     pub since: Tick,
+    /// Milliseconds since the broker started.
+    pub now_ms: u64,
     /// What each fault does, in words.
     pub effects: BTreeMap<u64, String>,
 }
 
 impl Context<'_> {
+    /// Whether a commit was accepted, and its transaction, if any, has committed.
+    pub fn has_committed(&self, commit: &Commit) -> bool {
+        let outcome = |producer| self.ledger.outcome(producer, commit.tick);
+        commit.is_accepted && commit.transaction.is_none_or(|one| outcome(one) == Some(true))
+    }
+
     /// The index of the latest disturbance before `tick`.
     pub fn before(&self, tick: Tick) -> Option<usize> {
         let all = &self.ledger.disturbances;

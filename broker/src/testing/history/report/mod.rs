@@ -4,6 +4,9 @@ mod bugs;
 mod consumed;
 mod findings;
 mod produced;
+mod quiet;
+mod repeated;
+mod skipped;
 mod stored;
 mod text;
 mod unprocessed;
@@ -32,7 +35,8 @@ pub struct Report {
     /// `reason` is an error's name, `no_response` or `acknowledged`.
     pub never_stored: Vec<Finding>,
     /// Records that a group was sent again. The `reason` is `processed` if it had tried to commit
-    /// them, and else `refetched`.
+    /// them, and else `refetched`. Those that it also wrote two outputs for are listed once more,
+    /// with `output_twice`.
     pub delivered_twice: Vec<Finding>,
     /// Records below a group's committed offset that it was never sent.
     pub committed_undelivered: Vec<Finding>,
@@ -168,10 +172,13 @@ impl TestBroker {
                 format!("The history reached {size} MiB; requests from line {line} on are ignored.")
             }));
             stored.link(ledger, started);
-            let context = Context { ledger, stored: &stored, started, since: since.tick, effects };
+            let (since, now_ms) = (since.tick, self.history().now_ms());
+            let context = Context { ledger, stored: &stored, started, since, now_ms, effects };
             produced::analyze(&context, &mut report);
             consumed::analyze(&context, &mut report);
             bugs::analyze(&context, &mut report);
+            skipped::analyze(&context, &mut report);
+            quiet::analyze(&context, &mut report);
         }
         report.clean = report.sections().iter().all(|(_, findings)| findings.is_empty());
         report.text = text::render(&report);

@@ -114,7 +114,7 @@ pub(super) fn finding(finding: &Finding, what: &str) -> String {
     if !finding.offsets.is_empty() {
         text += &format!(" {}", offsets(&finding.offsets));
     }
-    text += &format!(": {what}");
+    text = if finding.topic.is_empty() { what.to_owned() } else { format!("{text}: {what}") };
     if let Some(line) = finding.line {
         text += &format!(" [line {line}]");
     }
@@ -124,7 +124,7 @@ pub(super) fn finding(finding: &Finding, what: &str) -> String {
     text
 }
 
-fn who(finding: &Finding) -> String {
+pub(super) fn who(finding: &Finding) -> String {
     let client = finding.client.as_deref().map(|client| format!("client {}", quoted(client)));
     let client = client.unwrap_or_else(|| "the test broker".into());
     match &finding.group {
@@ -163,6 +163,14 @@ pub(super) fn delivered_twice(f: &Finding) -> String {
         _ => "that the group had fetched and may have processed",
     };
     format!("{} got {} {certainty}", who(f), records(f))
+}
+
+pub(super) fn output_twice(f: &Finding) -> String {
+    format!("{} got {} again, and the group wrote the output twice", who(f), records(f))
+}
+
+pub(super) fn skipped(f: &Finding) -> String {
+    format!("{} found no committed offset, and skipped {} to the end", who(f), records(f))
 }
 
 pub(super) fn undelivered(f: &Finding) -> String {

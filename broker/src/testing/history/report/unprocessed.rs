@@ -4,9 +4,11 @@
 //! An input without one proves nothing, since applications filter and write elsewhere. It is a bug
 //! if the group's attempt to write the output failed, or if the group is seen to commit before it
 //! writes and was interrupted. Any client's output clears an input; only the group's accuses it.
+//! Where keys or values repeat, [`Pairing`] says which inputs no output is left for.
 
 use super::consumed::Commits;
 use super::findings::{Context, Findings};
+use super::repeated::Pairing;
 use super::stored::Status;
 use super::{BugKind, Finding, Report, text};
 use crate::testing::history::decode::{Fingerprint, Partition};
@@ -19,22 +21,37 @@ use std::sync::Arc;
 const ATTEMPTS_MAX: usize = 16;
 const NOTES_MAX: usize = 5;
 
-/// A record that a group has received and then committed.
-struct Input<'a> {
+/// A record that a group has received.
+pub(super) struct Input<'a> {
     offset: i64,
-    print: Fingerprint,
-    /// The first delivery, and the first commit past it.
-    delivery: &'a Delivery,
-    commit: &'a Commit,
+    pub print: Fingerprint,
+    /// The first delivery and the second.
+    pub delivery: &'a Delivery,
+    pub again: Option<&'a Delivery>,
+    /// The first commit past it, and when that took effect; `Tick::MAX` without one.
+    pub commit: Option<&'a Commit>,
+    pub committed: Tick,
     /// Whether a fault, an action or a new connection of the group came after the delivery.
     was_interrupted: bool,
+    /// Whether one came between its commit and the next.
+    was_cut_off: bool,
+}
+
+/// A record that a client sent.
+#[derive(Clone, Copy)]
+pub(super) struct Output<'a> {
+    pub sent: &'a Sent,
+    pub print: Fingerprint,
+    pub is_stored: bool,
 }
 
 /// What clients wrote, by the keys and values in it.
 #[derive(Default)]
-struct Outputs<'a> {
+pub(super) struct Outputs<'a> {
     /// All attempts, in order.
     attempts: HashMap<NonZeroU32, Vec<&'a Sent>>,
+    /// The records that took effect, or still may, in order.
+    effective: HashMap<NonZeroU32, Vec<Output<'a>>>,
     /// The latest write to each topic that took effect, or still may.
     written: HashMap<NonZeroU32, BTreeMap<&'a str, Tick>>,
     /// The same by whole contents, in any topic: a retry topic may be its own output.
@@ -57,12 +74,32 @@ pub(super) fn analyze(context: &Context<'_>, commits: &Commits<'_>, report: &mut
         all.extend(inputs(context, (group, partition), deliveries, attempts));
     }
     let (outputs, mut findings, mut notes) = (Outputs::of(context), Findings::new(), Vec::new());
+    let (mut twice, mut despite_transactions) = (Findings::new(), Findings::new());
     for (topic, groups) in &topics {
         let owners = Owners::of(context, groups.keys().copied());
         for (&group, inputs) in groups {
             let is_own = |sent: &Sent| *sent.partition.topic != **topic && owners.owns(group, sent);
-            let (lost, unexplained) = judge(inputs, &outputs, is_own);
-            for (Input { offset, delivery, commit, .. }, reason, tick) in lost {
+            let pairing = Pairing::new(inputs, &outputs, &is_own);
+            // With a second topic, a surplus output may be that of another input.
+            let has_one_topic = topics.values().filter(|all| all.contains_key(group)).count() == 1;
+            for (at, is_bug) in pairing.output_twice().into_iter().filter(|_| has_one_topic) {
+                let Input { offset, again: Some(again), .. } = inputs[at] else { continue };
+                let (partition, after) = (&again.partition, context.before(again.tick));
+                let new = || Finding {
+                    group: Some(group.to_string()),
+                    reason: Some("output_twice"),
+                    ..context.finding(partition, Some(&again.origin), after)
+                };
+                let key = (group, partition, context.identity(after));
+                if is_bug {
+                    despite_transactions.add(key, Some(offset), new);
+                }
+                if after.is_some() {
+                    twice.add(key, Some(offset), new);
+                }
+            }
+            let (lost, unexplained) = judge(inputs, (&outputs, &pairing), is_own);
+            for (Input { offset, delivery, .. }, commit, reason, tick) in lost {
                 let (partition, client) = (&delivery.partition, &commit.origin.client);
                 let after = cause(context, delivery.tick, tick);
                 let new = || Finding {
@@ -87,6 +124,9 @@ pub(super) fn analyze(context: &Context<'_>, commits: &Commits<'_>, report: &mut
     report.notes.extend(notes);
     let findings = findings.finish(&mut report.incomplete, text::unprocessed);
     report.add_bugs(BugKind::CommittedUnprocessed, findings);
+    report.delivered_twice.extend(twice.finish(&mut report.incomplete, text::output_twice));
+    let findings = despite_transactions.finish(&mut report.incomplete, text::output_twice);
+    report.add_bugs(BugKind::ProcessedTwice, findings);
 }
 
 /// The first disturbance from `tick` on, or else the last one since the delivery.
@@ -106,87 +146,117 @@ fn inputs<'a>(
 ) -> Vec<Input<'a>> {
     let ledger = context.ledger;
     // The output of a later commit may not have been read.
-    let is_done = |commit: &&Commit| {
-        let ending = match commit.transaction {
-            Some(producer) => ledger.ending(producer, commit.tick),
-            None => Some((commit.tick, true)),
+    let with_effect = |commit: &'a Commit| {
+        let (tick, is_commit) = match commit.transaction {
+            Some(producer) => ledger.ending(producer, commit.tick)?,
+            None => (commit.tick, true),
         };
-        commit.is_accepted && matches!(ending, Some((tick, true)) if tick <= context.started)
+        (commit.is_accepted && is_commit && tick <= context.started).then_some((commit, tick))
     };
-    let done: Vec<&Commit> = attempts.iter().copied().filter(is_done).collect();
-    let Some(end) = done.last().map(|commit| commit.offset) else { return Vec::new() };
+    let done: Vec<(&Commit, Tick)> = attempts.iter().copied().filter_map(with_effect).collect();
+    let end = done.last().map_or(0, |(commit, _)| commit.offset);
     let is_ours = |delivery: &&Delivery| match &ledger.readers.all[delivery.reader].group {
         Some(known) => known == group,
         None => ledger.members.get(group).is_some_and(|all| all.contains(&delivery.origin.client)),
     };
     let ours: Vec<&Delivery> = deliveries.iter().copied().filter(is_ours).collect();
-    let mut first = BTreeMap::new();
+    let mut first = BTreeMap::<i64, (Fingerprint, &Delivery, Option<&Delivery>)>::new();
     for &delivery in &ours {
-        let offsets = delivery.offsets.start..delivery.offsets.end.min(end);
-        for (offset, record) in context.stored.range(partition, offsets) {
+        for (offset, record) in context.stored.range(partition, delivery.offsets.clone()) {
             if record.status == Status::Committed && !record.is_compacted {
-                first.entry(offset).or_insert((record.print, delivery));
+                let known =
+                    first.entry(offset).and_modify(|(.., again)| _ = again.get_or_insert(delivery));
+                known.or_insert((record.print, delivery, None));
             }
         }
     }
-    let disturbed = ledger.disturbances.last().map_or(0, |one| one.tick);
-    let (mut all, mut covering) = (Vec::new(), 0);
-    for (offset, (print, delivery)) in first {
-        while done[covering].offset <= offset {
+    // When each disturbance came, and each new connection got its first records.
+    let handovers = ours.windows(2).filter(|pair| pair[0].reader != pair[1].reader);
+    let disturbances = ledger.disturbances.iter().map(|one| one.tick);
+    let breaks: BTreeSet<Tick> = disturbances.chain(handovers.map(|pair| pair[1].tick)).collect();
+    let (mut all, mut covering, mut following) = (Vec::new(), 0, 0);
+    for (offset, (print, delivery, again)) in first {
+        while offset < end && done[covering].0.offset <= offset {
             covering += 1;
         }
-        let commit = done[covering];
-        let was_interrupted = disturbed > delivery.tick
-            || ours.last().is_some_and(|last| last.reader != delivery.reader);
-        if delivery.tick > context.since && commit.tick > delivery.tick {
-            all.push(Input { offset, print, delivery, commit, was_interrupted });
+        let found = done.get(covering).filter(|(c, _)| offset < end && c.tick > delivery.tick);
+        let (commit, committed) = found.map_or((None, Tick::MAX), |(c, tick)| (Some(*c), *tick));
+        let was_cut_off = commit.is_some_and(|commit| {
+            following = following.max(covering);
+            while done.get(following).is_some_and(|(next, _)| next.offset <= commit.offset) {
+                following += 1;
+            }
+            let next = done.get(following).map_or(Tick::MAX, |(next, _)| next.tick);
+            breaks.range(commit.tick..).next().is_some_and(|tick| *tick < next)
+        });
+        let was_interrupted =
+            ledger.disturbances.last().is_some_and(|one| one.tick > delivery.tick)
+                || ours.last().is_some_and(|last| last.reader != delivery.reader);
+        if delivery.tick > context.since {
+            all.push(Input {
+                offset,
+                print,
+                delivery,
+                again,
+                commit,
+                committed,
+                was_interrupted,
+                was_cut_off,
+            });
         }
     }
     all
 }
 
-/// An input without output, the reason, and when the output failed or was due.
-type Lost<'a> = (&'a Input<'a>, &'static str, Tick);
+/// An input without output, its commit, the reason, and when the output failed or was due.
+type Lost<'a> = (&'a Input<'a>, &'a Commit, &'static str, Tick);
 
 /// The inputs that were lost, and how many others lack the output that the rest has.
 fn judge<'a>(
     inputs: &'a [Input<'a>],
-    outputs: &Outputs<'_>,
+    (outputs, pairing): (&Outputs<'_>, &Pairing<'_>),
     is_own: impl Fn(&Sent) -> bool,
 ) -> (Vec<Lost<'a>>, u64) {
     let mut uses = HashMap::<_, u32>::new();
     for link in inputs.iter().flat_map(|input| input.print.links()) {
         *uses.entry(link).or_default() += 1;
     }
-    let (mut lost, mut missing) = (Vec::new(), Vec::<&Input<'_>>::new());
-    let (mut writes, mut commits_first, mut filters) = (false, false, false);
-    for input in inputs {
+    let (mut lost, mut missing) = (Vec::new(), Vec::<(&Input<'_>, &Commit)>::new());
+    let (mut writes, mut commits_first, mut filters) = (false, pairing.commits_first(), false);
+    let shortfalls = pairing.shortfalls(commits_first);
+    for (index, input) in inputs.iter().enumerate() {
+        let Some(commit) = input.commit else { continue };
         let attempt = |link| outputs.first_attempt(link, input.delivery.tick, &is_own);
         let attempted = input.print.links().filter_map(attempt).min();
-        if outputs.has_output(input) {
+        let has_output = outputs.has_output(input.print, input.delivery);
+        let shortfall = shortfalls.get(&index).filter(|_| has_output);
+        if has_output && shortfall.is_none() {
             writes |= attempted.is_some();
             // With a repeated key, the write may be the output of a later input.
             let is_late = |link| uses[&link] == 1 && attempt(link) == attempted;
-            commits_first |= input.commit.transaction.is_none()
-                && attempted.is_some_and(|tick| tick > input.commit.tick)
+            commits_first |= commit.transaction.is_none()
+                && attempted.is_some_and(|tick| tick > commit.tick)
                 && input.print.links().any(is_late);
             // An interruption loses the end of a batch, not its middle.
-            filters |= missing.last().is_some_and(|gap| std::ptr::eq(gap.commit, input.commit));
-        } else if let Some(tick) = attempted {
-            lost.push((input, "output_failed", tick));
+            filters |= missing.last().is_some_and(|(_, gap)| std::ptr::eq(*gap, commit));
+        } else if let Some(tick) = shortfall.map_or(attempted, |one| one.attempted) {
+            lost.push((input, commit, "output_failed", tick));
         } else {
-            filters |= !input.was_interrupted;
-            missing.push(input);
+            let is_guess = shortfall.is_some_and(|one| !one.is_exact);
+            filters |= !if is_guess { input.was_cut_off } else { input.was_interrupted };
+            missing.push((input, commit));
         }
     }
     if commits_first && !filters {
-        lost.extend(missing.drain(..).map(|input| (input, "committed_first", input.commit.tick)));
+        let named =
+            |(input, commit): (_, &'a Commit)| (input, commit, "committed_first", commit.tick);
+        lost.extend(missing.drain(..).map(named));
     }
     (lost, if writes { missing.len() as u64 } else { 0 })
 }
 
 impl<'a> Outputs<'a> {
-    fn of(context: &Context<'a>) -> Outputs<'a> {
+    pub fn of(context: &Context<'a>) -> Outputs<'a> {
         let (ledger, mut outputs) = (context.ledger, Outputs::default());
         for sent in ledger.sent.iter().filter(|sent| sent.tick > context.since) {
             let is_pending = sent.completed.is_none_or(|tick| tick > context.started);
@@ -198,7 +268,7 @@ impl<'a> Outputs<'a> {
                     }
                 }
                 if is_pending {
-                    outputs.add(sent, *print);
+                    outputs.add(Output { sent, print: *print, is_stored: false });
                 }
             }
         }
@@ -211,21 +281,32 @@ impl<'a> Outputs<'a> {
                 Status::Open(producer) => ledger.outcome(producer, sent.tick) == Some(true),
             };
             if is_effective {
-                outputs.add(sent, record.print);
+                outputs.add(Output { sent, print: record.print, is_stored: true });
             }
         }
+        outputs.effective.values_mut().for_each(|all| all.sort_by_key(|one| one.sent.tick));
         outputs
     }
 
-    fn add(&mut self, sent: &'a Sent, print: Fingerprint) {
+    fn add(&mut self, output @ Output { sent, print, .. }: Output<'a>) {
         let raise = |latest: &mut Tick| *latest = sent.tick.max(*latest);
         for link in print.links() {
+            self.effective.entry(link).or_default().push(output);
             raise(self.written.entry(link).or_default().entry(&sent.partition.topic).or_default());
         }
         raise(self.copies.entry(print.content).or_default());
     }
 
-    fn has_output(&self, Input { print, delivery, .. }: &Input<'_>) -> bool {
+    pub fn effective(&self, link: NonZeroU32) -> &[Output<'a>] {
+        self.effective.get(&link).map_or(&[], Vec::as_slice)
+    }
+
+    pub fn attempts(&self, link: NonZeroU32) -> &[&'a Sent] {
+        self.attempts.get(&link).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether any output with its key or value followed a record's delivery.
+    pub fn has_output(&self, print: Fingerprint, delivery: &Delivery) -> bool {
         let mut written = print.links().filter_map(|link| self.written.get(&link)).flatten();
         written.any(|(topic, tick)| **topic != *delivery.partition.topic && *tick > delivery.tick)
             || self.copies.get(&print.content).is_some_and(|tick| *tick > delivery.tick)
