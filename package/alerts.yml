@@ -1,4 +1,6 @@
 # Prometheus alert rules for Sordini. Scrape each cluster as one job; see docs/monitoring.md.
+# Each link to the runbook is relative to the repository. To point it at your own copy:
+#   sed 's|_url: docs/|_url: https://HOST/docs/|' alerts.yml
 groups:
   - name: sordini-availability
     rules:
@@ -10,6 +12,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not respond to scrapes"
           description: Restart the node, and stop no other until `sordini cluster check` passes.
+          runbook_url: docs/runbook.md#nodedown-peerunreachable-underreplicated-underminisr
 
       - alert: SordiniPeerUnreachable
         expr: count by (job, peer) (sordini_peer_up == 0)
@@ -18,6 +21,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.peer }} is unreachable for {{ $value }} of its peers"
           description: If the node is running, check the network between the peer ports.
+          runbook_url: docs/runbook.md#nodedown-peerunreachable-underreplicated-underminisr
 
       - alert: SordiniNotReady
         expr: sordini_ready == 0
@@ -26,6 +30,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is running but not ready"
           description: Its log and `/ready` say what it waits for.
+          runbook_url: docs/runbook.md#nocontroller-offlinepartitions-notready
 
       - alert: SordiniNoController
         expr: max by (job) (kafka_controller_kafkacontroller_activecontrollercount) == 0
@@ -34,6 +39,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has no metadata quorum"
           description: Start a majority of the voters. `sordini cluster` shows which are gone.
+          runbook_url: docs/runbook.md#nocontroller-offlinepartitions-notready
 
       - alert: SordiniOfflinePartitions
         # While there is a controller, the view of a node that is cut off does not count.
@@ -51,6 +57,7 @@ groups:
         annotations:
           summary: "Partitions without a leader in {{ $labels.job }}: {{ $value }}"
           description: "`sordini cluster` names them. Start a majority of their replicas."
+          runbook_url: docs/runbook.md#nocontroller-offlinepartitions-notready
 
   - name: sordini-replication
     rules:
@@ -61,6 +68,7 @@ groups:
         annotations:
           summary: "Partitions below their minimum ISR in {{ $labels.job }}: {{ $value }}"
           description: Producers with acks=all fail or wait. `sordini cluster check` names them.
+          runbook_url: docs/runbook.md#nodedown-peerunreachable-underreplicated-underminisr
 
       - alert: SordiniUnderReplicated
         expr: sum by (job) (kafka_server_replicamanager_underreplicatedpartitions) > 0
@@ -69,6 +77,7 @@ groups:
         annotations:
           summary: "Under-replicated partitions in {{ $labels.job }}: {{ $value }}"
           description: "`sordini cluster` names them, and the nodes that are behind."
+          runbook_url: docs/runbook.md#nodedown-peerunreachable-underreplicated-underminisr
 
       - alert: SordiniFrequentElections
         # A rolling restart moves each leadership about twice.
@@ -80,6 +89,7 @@ groups:
         annotations:
           summary: "Leaders keep changing in {{ $labels.job }}"
           description: Look for a node that restarts, an unstable link or a starved CPU.
+          runbook_url: docs/runbook.md#frequentelections
 
       - alert: SordiniReassignmentSlow
         expr: sum by (job) (kafka_server_replicamanager_reassigningpartitions) > 0
@@ -88,6 +98,7 @@ groups:
         annotations:
           summary: "Reassignments in {{ $labels.job }} have been running for six hours"
           description: Check that the target nodes are up, and that the throttle exceeds the load.
+          runbook_url: docs/runbook.md#reassignmentslow
 
   - name: sordini-storage
     rules:
@@ -98,6 +109,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk free"
           description: Lower retention, move replicas away or enlarge the file system.
+          runbook_url: docs/runbook.md#diskfilling-diskfull
 
       - alert: SordiniDiskFull
         expr: sordini_read_only == 1
@@ -106,6 +118,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects records because its disk is full"
           description: Delete topics or records, lower retention or enlarge the file system.
+          runbook_url: docs/runbook.md#diskfilling-diskfull
 
       - alert: SordiniDiskStalled
         expr: sordini_pending_sync_seconds > 5 or sordini_stalled == 1
@@ -114,6 +127,7 @@ groups:
         annotations:
           summary: "The disk or the workers of {{ $labels.instance }} hang"
           description: The node's log names the operation. Check its disk and CPU.
+          runbook_url: docs/runbook.md#diskstalled
 
       - alert: SordiniCorruptionFound
         expr: increase(sordini_corrupt_ranges_total[1h]) > 0
@@ -121,6 +135,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found corrupt records"
           description: They are repaired from another replica if there is one. Check the disk.
+          runbook_url: docs/runbook.md#corruptionfound-corruptionunrepaired
 
       - alert: SordiniCorruptionUnrepaired
         expr: sordini_corrupt_records > 0
@@ -129,6 +144,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has corrupt records that are not being repaired"
           description: Start the other replicas. The node's log names the offsets.
+          runbook_url: docs/runbook.md#corruptionfound-corruptionunrepaired
 
   - name: sordini-tiered-storage
     rules:
@@ -139,6 +155,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not see its cluster's claim, and uploads nothing"
           description: "`sordini store status` names the cause and the remedy."
+          runbook_url: docs/runbook.md#storeerrors-storenotowned-storekeysmissing
 
       - alert: SordiniStoreKeysMissing
         # Only while another node of the cluster uses the store.
@@ -150,6 +167,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot upload, since it lacks the other nodes' settings"
           description: Give it the same remote.log.storage.* keys, and restart it.
+          runbook_url: docs/runbook.md#storeerrors-storenotowned-storekeysmissing
 
       - alert: SordiniChunksLost
         # Only the controller reports it, and the controller can change.
@@ -159,6 +177,7 @@ groups:
         annotations:
           summary: "{{ $value }} chunks are missing or corrupt in the object store"
           description: "`sordini store status` lists them. Put them back, or skip them."
+          runbook_url: docs/runbook.md#chunkslost-storecorruption
 
       - alert: SordiniRecoveryPointIncomplete
         expr: max by (job) (sordini_remote_findings{kind="stale_partition"}) > 0
@@ -167,6 +186,7 @@ groups:
         annotations:
           summary: "The newest recovery point lacks recent records of {{ $value }} partitions"
           description: "`sordini store status` names them, with the cause."
+          runbook_url: docs/runbook.md#recoverypointold-recoverypointincomplete
 
       - alert: SordiniStoreLeftOver
         expr: max by (job) (sordini_remote_left_over_objects) > 0
@@ -175,6 +195,7 @@ groups:
         annotations:
           summary: "{{ $value }} objects are left over in the object store"
           description: Retention does not apply to them. Delete them with `sordini store clean`.
+          runbook_url: docs/runbook.md#storeleftover
 
       - alert: SordiniStoreErrors
         # S3 fails a few requests in normal operation.
@@ -184,6 +205,7 @@ groups:
         annotations:
           summary: "Requests of {{ $labels.instance }} to the object store keep failing"
           description: Its log and `sordini config check` name the cause.
+          runbook_url: docs/runbook.md#storeerrors-storenotowned-storekeysmissing
 
       - alert: SordiniUploadsStalled
         expr: |
@@ -196,6 +218,7 @@ groups:
         annotations:
           summary: "Closed segments of {{ $labels.topic }} are not being uploaded"
           description: They stay on the disk. Check the object store, and for a hanging transaction.
+          runbook_url: docs/runbook.md#uploadsstalled-uploadsbehind
 
       - alert: SordiniUploadsBehind
         # The minimum, because each segment that closes adds to the backlog for a while.
@@ -207,6 +230,7 @@ groups:
         annotations:
           summary: "A tenth of the disk of {{ $labels.instance }} awaits upload"
           description: Check the bandwidth to the object store, add partitions or limit producers.
+          runbook_url: docs/runbook.md#uploadsstalled-uploadsbehind
 
       - alert: SordiniRecoveryPointOld
         # Only the controller reports it, and the controller can change.
@@ -218,6 +242,7 @@ groups:
         annotations:
           summary: "A restore from the bucket would lose {{ $value | humanizeDuration }}"
           description: The controller's log says why it cannot take a recovery point.
+          runbook_url: docs/runbook.md#recoverypointold-recoverypointincomplete
 
       - alert: SordiniStoreCorruption
         expr: increase(sordini_remote_corrupt_reads_total[1h]) > 0
@@ -225,6 +250,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has read corrupt bytes from the object store"
           description: No client got them. The log names the object; restore it if this repeats.
+          runbook_url: docs/runbook.md#chunkslost-storecorruption
 
   - name: sordini-clients
     rules:
@@ -239,6 +265,7 @@ groups:
         annotations:
           summary: "{{ $labels.request }} keeps failing with {{ $labels.error }}"
           description: Run `sordini cluster check`, and read the logs of the nodes.
+          runbook_url: docs/runbook.md#requesterrors
 
       - alert: SordiniConsumerStalled
         # A group without members may be retired, and a lag of 1 may be a transaction marker.
@@ -252,6 +279,7 @@ groups:
         annotations:
           summary: "{{ $labels.consumergroup }} lags on {{ $labels.topic }} and does not advance"
           description: "`sordini group describe` shows the partitions and their members."
+          runbook_url: docs/runbook.md#consumerstalled
 
       - alert: SordiniDeadLettersBlocked
         # With a busy queue the gauge may be above 0 too, but it changes.
@@ -265,6 +293,7 @@ groups:
         annotations:
           summary: "The dead letter queue of {{ $labels.consumergroup }} takes no records"
           description: The log of the source partition's leader names the cause.
+          runbook_url: docs/runbook.md#deadlettersblocked-recordsexhausted
 
       - alert: SordiniRecordsExhausted
         expr: sum by (job) (increase(sordini_share_records_total{event="exhausted"}[15m])) > 0
@@ -272,6 +301,7 @@ groups:
         annotations:
           summary: "Records of share groups in {{ $labels.job }} ran out of delivery attempts"
           description: Check the consumers. Only a dead letter queue keeps track of these records.
+          runbook_url: docs/runbook.md#deadlettersblocked-recordsexhausted
 
       - alert: SordiniCertificateExpiring
         expr: sordini_certificate_days_left < 14
@@ -280,3 +310,4 @@ groups:
         annotations:
           summary: "The {{ $labels.listener }} certificate of {{ $labels.instance }} expires soon"
           description: Replace the keystore file. The node reloads it without a restart.
+          runbook_url: docs/runbook.md#certificateexpiring

@@ -2,6 +2,7 @@
 //! code.
 
 mod reference;
+mod runbook;
 mod secured;
 mod self_signed;
 
