@@ -90,7 +90,8 @@ impl Succession {
 
     /// Takes the prefix over, unless the result only reads it.
     pub fn claim(&self, host: &dyn Host) -> Result<()> {
-        const OVERTAKEN: &str = "another restore has just taken the object store over: use its result, or run this again";
+        const OVERTAKEN: &str = "another restore has just taken the object store over: use its \
+                                 result, or run this again";
         match self.access {
             Access::ReadOnly => return Ok(()),
             // The old cluster may have come back during the download.

@@ -75,8 +75,8 @@ pub(super) fn find(
     }
     if !lost.is_empty() {
         notes.push(
-            "a transaction with records or a marker among the lost offsets is incomplete: its parts \
-             in other partitions stay committed. An older point (--until) may have all of them"
+            "a transaction with records or a marker among the lost offsets is incomplete: its \
+             parts in other partitions stay committed. An older point (--until) may have them all"
                 .into(),
         );
     }
