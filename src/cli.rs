@@ -231,8 +231,8 @@ Examples:
   sordini consume greetings
 
 `sordini help COMMAND` shows a command's options and examples. SORDINI_BROKER sets the default for
---broker. Exit codes: 0 success, 1 failure, 2 usage error, 3 incomplete result (a part of the cluster
-is unavailable, and is named on standard error), 130 or 143 interrupted.";
+--broker. Exit codes: 0 success, 1 failure, 2 usage error, 3 incomplete result (a part of the
+cluster is unavailable, and is named on standard error), 130 or 143 interrupted.";
 
 const CLUSTER_EXAMPLES: &str = "\
 Examples:

@@ -187,15 +187,18 @@ impl ClientArgs {
         if let Some(key) = given.keys().find(|key| !is_supported(key)) {
             bail!("-X {key}: this command does not support that property; see its --help");
         }
-        let is_named = is_server_named
-            || file.is_some()
-            || client_properties::brokers(&given).is_some()
-            || given.contains_key(registry::URL);
+        let is_named =
+            is_server_named || file.is_some() || client_properties::brokers(&given).is_some();
         let name = self.profile.clone().or_else(|| variable(PROFILE_VARIABLE));
         let name = name.or_else(|| profile::default_name().filter(|_| !is_named));
         let mut all = name.as_deref().map(profile::load).transpose()?.unwrap_or_default();
         if let Some(file) = file {
-            client_properties::merge(&mut all, &read(&file)?);
+            let of_file = read(&file)?;
+            let is_surprise = self.profile.is_some() && self.command_config.is_none();
+            if is_surprise && client_properties::brokers(&of_file).is_some() {
+                eprintln!("sordini: warning: {CONFIG_VARIABLE} overrides the profile's brokers");
+            }
+            client_properties::merge(&mut all, &of_file);
         }
         client_properties::merge(&mut all, &given);
         Ok(all)

@@ -188,11 +188,8 @@ impl Progress {
     }
 
     fn new(total: u64, figures: &str) -> Progress {
-        // The library estimates zero while it has no estimate.
         let left = |state: &ProgressState, out: &mut dyn std::fmt::Write| {
-            if state.eta() >= Duration::from_secs(1) {
-                let _ = write!(out, ", {:#} left", HumanDuration(state.eta()));
-            }
+            let _ = out.write_str(&time_left(state.eta()));
         };
         let style = ProgressStyle::with_template(&format!("{{bar:32}} {figures}{{left}}"));
         let style = style.expect("the template is right").with_key("left", left);
@@ -216,6 +213,14 @@ impl Progress {
     }
 }
 
+/// The library estimates zero while it has no estimate.
+fn time_left(estimate: Duration) -> String {
+    match estimate.as_secs() {
+        0 => String::new(),
+        _ => format!(", {:#} left", HumanDuration(estimate)),
+    }
+}
+
 impl Drop for Progress {
     fn drop(&mut self) {
         self.bar.finish_and_clear();
@@ -230,6 +235,11 @@ mod tests {
     fn columns_are_as_wide_as_their_widest_cell() {
         let rows = vec![vec!["a".into(), "1".into()], vec!["long".into(), "22".into()]];
         assert_eq!(table(&["name", "n"], &rows), "name  n\na     1\nlong  22\n");
+    }
+
+    #[test]
+    fn a_bar_without_an_estimate_promises_no_time() {
+        assert_eq!([0, 20].map(Duration::from_secs).map(time_left), ["", ", 20s left"]);
     }
 
     #[test]

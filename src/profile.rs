@@ -213,6 +213,8 @@ pub fn load(name: &str) -> Result<Properties> {
 pub fn write_private(path: &Path, text: &str) -> Result<()> {
     let write = || {
         let path = std::path::absolute(path)?;
+        let is_replaceable = !path.exists() || path.is_file();
+        ensure!(is_replaceable, "it is not a regular file");
         let parent = path.parent().context("it is no file")?;
         DirBuilder::new().recursive(true).mode(0o700).create(parent)?;
         let mut file = tempfile::NamedTempFile::new_in(parent)?;

@@ -73,10 +73,10 @@ pub struct Registry {
 impl RegistryArg {
     /// Reads the settings; nothing is sent yet.
     pub fn open(&self, client: &ClientArgs, names_brokers: bool) -> Result<Registry> {
-        let named = self.registry.clone().or_else(|| variable(URL_VARIABLE));
+        let named = self.registry.clone().or_else(|| client.given(URL));
+        let named = named.or_else(|| variable(URL_VARIABLE));
         let all = client.merged(names_brokers || named.is_some())?;
-        let urls = self.registry.clone().or_else(|| client.given(URL)).or(named);
-        let urls = urls.or_else(|| all.get(URL).cloned()).context(
+        let urls = named.or_else(|| all.get(URL).cloned()).context(
             "no schema registry is known; give the --http address of a node as --registry URL, or \
              set SORDINI_REGISTRY",
         )?;
@@ -156,6 +156,10 @@ impl Registry {
             attempts += 1;
             if !may_pass || attempts >= self.urls.len() && Instant::now() >= deadline {
                 return Err(error);
+            }
+            if attempts == self.urls.len() {
+                let (why, seconds) = (crate::output::story(&error), self.timeout.as_secs());
+                eprintln!("sordini: {why}; trying again for {seconds} s (--timeout)");
             }
             self.urls.rotate_left(1);
             std::thread::sleep(RETRY_BACKOFF);

@@ -430,7 +430,7 @@ fn is_missing(error: &anyhow::Error) -> bool {
 const CREATE_EXAMPLES: &str = "\
 Examples:
   sordini topic create orders
-  sordini topic create orders --partitions 12 --config retention.ms=7d --config max.message.bytes=2MiB
+  sordini topic create orders -p 12 --config retention.ms=7d --config max.message.bytes=2MiB
   sordini topic create orders --if-not-exists --broker broker1.example:9092";
 
 const LIST_EXAMPLES: &str = "\

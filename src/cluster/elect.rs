@@ -50,7 +50,8 @@ pub fn run(args: &ElectArgs) -> Result<()> {
             };
             if args.topics.is_empty() || selects(&args.topics, &topic.name, *index) {
                 let is_ready = *leader >= 0 && in_sync.contains(preferred);
-                if is_ready { &mut partitions } else { &mut behind }.push(*index);
+                let list = if is_ready { &mut partitions } else { &mut behind };
+                list.push(*index);
                 let row = json!({ "topic": &*topic.name, "partition": index, "leader": leader,
                                   "preferred": preferred,
                                   "result": if is_ready { "possible" } else { "unavailable" } });

@@ -158,7 +158,7 @@ fn partitions(survey: &Survey) -> String {
             let name = format!("{} ({} partitions)", first.topic, same.len());
             vec![[name.as_str(), "*", "*", "*", STATES[*state].1].map(str::to_owned).to_vec()]
         }
-        _ => same.iter().map(&row).collect(),
+        _ => same.iter().map(row).collect(),
     });
     let rows: Vec<Vec<String>> = rows.collect();
     let shown = &rows[..rows.len().min(NAMED_MAX)];

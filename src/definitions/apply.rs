@@ -145,7 +145,7 @@ fn plan(cluster: &mut Cluster, file: Definitions, args: &ApplyArgs) -> Result<Ve
         let own = admin::describe_configs(cluster, &name, None)?;
         let own = values(own, |one| one.config_source == SOURCE_TOPIC);
         configs.retain(|key, value| own.get(key) != Some(&*value));
-        changes.extend((!configs.is_empty()).then(|| Change::ConfigureTopic(name, configs)));
+        changes.extend((!configs.is_empty()).then_some(Change::ConfigureTopic(name, configs)));
     }
     let internal = [
         (OFFSETS_TOPIC, "offsets.topic.num.partitions"),
@@ -166,7 +166,7 @@ fn plan(cluster: &mut Cluster, file: Definitions, args: &ApplyArgs) -> Result<Ve
         let own = admin::describe_group_configs(cluster, &name)?;
         let own = values(own, |one| one.config_source == DYNAMIC_GROUP_CONFIG);
         configs.retain(|key, value| own.get(key) != Some(&*value));
-        changes.extend((!configs.is_empty()).then(|| Change::ConfigureGroup(name, configs)));
+        changes.extend((!configs.is_empty()).then_some(Change::ConfigureGroup(name, configs)));
     }
     let quotas = quota::all(cluster)?;
     for mut quota in file.quotas {

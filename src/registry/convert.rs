@@ -56,11 +56,11 @@ impl Converter {
             Err(error) if matches!(error.downcast_ref(), Some(Refused { status: 404, .. })) => None,
             found => Some(found?),
         };
-        let mut fetch = |subject: &str, version: i32| -> Result<Value> {
+        let fetch = |subject: &str, version: i32| -> Result<Value> {
             let version = if version < 0 { "latest".to_owned() } else { version.to_string() };
             self.registry.get(&version_path(&format!("{subject}@{version}")))
         };
-        let schema = found.map(|found| Schema::resolve(&found, &mut fetch)).transpose()?;
+        let schema = found.map(|found| Schema::resolve(&found, fetch)).transpose()?;
         if self.schemas.len() >= SCHEMAS_MAX {
             self.schemas.clear();
         }

@@ -90,7 +90,7 @@ fn sorted(text: &str) -> Vec<&str> {
 
 /// Each waits a moment for the node, so they do that together.
 fn together(checks: &[&(dyn Fn() + Sync)]) {
-    std::thread::scope(|scope| checks.iter().for_each(|check| drop(scope.spawn(move || check()))));
+    std::thread::scope(|scope| checks.iter().for_each(|check| drop(scope.spawn(*check))));
 }
 
 #[test]
@@ -120,10 +120,8 @@ fn available_partitions_and_groups_are_used_and_the_others_named() {
         &|| assert_eq!(sorted(&site.incomplete("consume t --share f", &lost)), ["on1", "on2"]),
         &|| assert_eq!(site.run(0, &format!("consume t -p {healthy}"), "").0, "on1\n"),
         &|| {
-            assert_eq!(
-                parse(&site.incomplete("topic trim t --before end --json", &lost))[1]["new_start_offset"],
-                1
-            )
+            let plan = parse(&site.incomplete("topic trim t --before end --json", &lost));
+            assert_eq!(plan[1]["new_start_offset"], 1);
         },
         &|| assert_eq!(site.incomplete("group reset a --to end", &lost).lines().count(), 3),
         &|| {

@@ -228,7 +228,10 @@ impl Session<'_> {
     fn schemas(&mut self) {
         let amount =
             json!({ "type": "bytes", "logicalType": "decimal", "precision": 24, "scale": 2 });
-        let order = |kind: &Value| json!({ "type": "record", "name": "Order", "fields": [{ "name": "total", "type": kind }] });
+        let order = |kind: &Value| {
+            let fields = json!([{ "name": "total", "type": kind }]);
+            json!({ "type": "record", "name": "Order", "fields": fields })
+        };
         self.write("order.avsc", &order(&amount).to_string());
         self.write("other.avsc", &order(&json!("boolean")).to_string());
         self.write("money.proto", "syntax = \"proto3\"; message Money { int32 cents = 1; }");
@@ -294,6 +297,7 @@ fn the_examples_work_on_a_secured_cluster_with_a_node_down() {
     session.prepare();
     cluster.stop(3);
     session.expect("sordini cluster", "~down, last at");
+    session.expect("sordini cluster", "~__consumer_offsets (2 partitions)");
 
     session.administer();
     let leader = session.client().topic("orders", false, DEADLINE).unwrap().partitions[0].leader;

@@ -26,7 +26,7 @@ const REACHABLE_IDS: i64 = 1 << 40;
 pub fn logs(host: &dyn Host, dirs: &[PathBuf], target: &Path) -> Result<Report> {
     let (nodes, mut jobs) = (stopped_nodes(host, dirs)?, Vec::new());
     for topic in nodes.metadata.topics().filter(|topic| &*topic.name != OFFSETS_TOPIC) {
-        let indexes = 0..topic.partitions.len() as u32;
+        let mut indexes = 0..topic.partitions.len() as u32;
         for index in indexes.clone() {
             let name = format!("{}-{index}", topic.name);
             match nodes.logs.get(&(topic.id, index)) {
@@ -35,7 +35,7 @@ pub fn logs(host: &dyn Host, dirs: &[PathBuf], target: &Path) -> Result<Report> 
                 None => bail!("these nodes have no replica of {name}: give the directories of all"),
             }
         }
-        if indexes.into_iter().any(|n| nodes.metadata.manifest((topic.id, n as i32)).is_some()) {
+        if indexes.any(|n| nodes.metadata.manifest((topic.id, n as i32)).is_some()) {
             host.warn(&format!(
                 "sordini: {} is tiered; only local records are exported",
                 topic.name
