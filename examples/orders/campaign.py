@@ -24,13 +24,16 @@ BUGS = {
     "stale-batch": "billed twice",
     "ignore-errors": "confirmed, but never billed",
     "read-uncommitted": "billed twice",
+    "reset-latest": "confirmed, but never billed",
 }
 # The bugs that the report must name.
 KINDS = {
     "commit-first": "offsets committed past unprocessed records",
     "no-idempotence": "duplicates from a producer without idempotence",
+    "stale-batch": "records processed twice despite transactions",
     "ignore-errors": "a failed write was never retried",
     "read-uncommitted": "read_uncommitted on a transactional topic",
+    "reset-latest": "records skipped by auto.offset.reset=latest",
 }
 BUG_SEEDS = 50
 FAULTS_MAX = 2

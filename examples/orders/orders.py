@@ -23,7 +23,14 @@ from confluent_kafka import (
     TopicPartition,
 )
 
-BUGS = ("commit-first", "no-idempotence", "stale-batch", "ignore-errors", "read-uncommitted")
+BUGS = (
+    "commit-first",
+    "no-idempotence",
+    "stale-batch",
+    "ignore-errors",
+    "read-uncommitted",
+    "reset-latest",
+)
 BUG = os.environ.get("ORDERS_BUG") or None
 if BUG not in (None, *BUGS):
     sys.exit(f"ORDERS_BUG must be one of {', '.join(BUGS)}")
@@ -102,9 +109,13 @@ class Billing:
             "group.instance.id": "billing-1",  # a restart need not wait for the session timeout
             "heartbeat.interval.ms": 100,
             "session.timeout.ms": 6000,
+            # Otherwise a disconnect during the Metadata request before a join stops the consumer.
+            "topic.metadata.refresh.interval.ms": 2000,
             "enable.auto.commit": False,
             "auto.offset.reset": "earliest",
         }
+        if BUG == "reset-latest":  # BUG: the default. Before the first commit, a rejoin skips.
+            config["auto.offset.reset"] = "latest"
         self.consumer = Consumer(config)
         self.batch: list[Message] = []
 
