@@ -86,9 +86,9 @@ fn a_secured_cluster_moves_to_an_emptied_store_with_a_node_down() {
     cluster.ok(1, &format!("{CREATE} --replicas 3"), "");
     cluster.ok(1, PRODUCE, &records(0..20));
     await_offload(|words| cluster.ok(1, words, ""));
-    cluster.ok(1, "topic alter history --set local.retention.ms=3600000", "");
+    cluster.ok(1, "topic alter history --unset local.retention.ms", "");
     until("all nodes apply it", || {
-        (1..=3).all(|id| cluster.ok(id, DESCRIBE, "").contains("3600000"))
+        (1..=3).all(|id| !cluster.ok(id, DESCRIBE, "").contains("local.retention"))
     });
     cluster.ok(1, PRODUCE, &records(20..250));
     let uploaded = |cluster: &SecuredCluster| {

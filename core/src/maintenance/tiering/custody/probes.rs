@@ -2,7 +2,8 @@
 //!
 //! A node writes a random token to `probes/NODE`, and the others look for it in their own stores.
 //! The cluster's store is the one that a majority of the metadata voters shares. A result counts
-//! only for a token that is younger than the reader's process, since a copy has the older ones.
+//! only for a token that is younger than the reader's process, since a copy has the older ones. Two
+//! nodes must each find the other's probe, since a copy may be refreshed.
 //!
 //! A probe also has a hash of its writer's URL. A node that finds another one in its own last probe
 //! has been moved to a copy, and first checks that the newest objects were copied.
@@ -54,6 +55,8 @@ struct Peer {
     view: StoreView,
     /// Whether its process has found this node's probe.
     shares: Option<bool>,
+    /// Whether this node has found a probe of that process.
+    is_found: bool,
     /// Its last token that this node has looked for, and whether it was there.
     result: (u64, bool),
     /// The token that is being looked for.
@@ -128,7 +131,7 @@ impl Probes {
                 self.send(replicas, Step::ReadOwn, get(&key(me)));
             }
         }
-        let shares = |node| self.peers.get(&node).is_some_and(|peer| peer.shares == Some(true));
+        let shares = |node| self.peers.get(&node).is_some_and(Peer::is_here);
         let voters = replicas.partitions.metadata_replicas();
         let is_shared =
             !cx.local.is_clustered() || voters.is_quorum(|id| id.node == me || shares(id.node));
@@ -166,7 +169,9 @@ impl Probes {
         }
         let (peer, settings) = (self.peers.entry(from).or_default(), &cx.local.config.remote);
         let before = std::mem::replace(&mut peer.view, view);
-        peer.shares.take_if(|_| before.process != view.process);
+        if before.process != view.process {
+            *peer = Peer { view, sought: peer.sought, ..Peer::default() };
+        }
         if view.result.0 == self.own.token && self.own.token != 0 {
             peer.shares = Some(view.result.1);
             // The probe may have been lost or overwritten.
@@ -191,6 +196,7 @@ impl Probes {
             Err(error) if error.kind == StoreErrorKind::NotFound => false,
             _ => return,
         };
+        peer.is_found |= is_found && sought == peer.view.token;
         (peer.result, self.view_due) = ((sought, is_found), Mono(0));
     }
 
@@ -247,10 +253,16 @@ impl Probes {
 }
 
 impl Peer {
+    /// Whether it is known to use this node's store. A read-only node writes no probe.
+    fn is_here(&self) -> bool {
+        self.shares == Some(true) && (self.is_found || self.view.state == StoreState::ReadOnly)
+    }
+
     /// Whether it is known not to use this node's store.
     fn is_elsewhere(&self) -> bool {
         use StoreState::*;
         self.shares == Some(false)
+            || !self.is_found && self.result.0 != 0 && !self.result.1
             || matches!(self.view.state, Disabled | Empty | Unclaimed | Foreign | Incomplete)
     }
 }
