@@ -4,11 +4,12 @@ use super::{files, fill, metric, start, url};
 use crate::members::lines;
 use crate::process::until;
 use crate::secured_cluster::SecuredCluster;
-use crate::shell::{scratch, sordini, text};
+use crate::shell::{Shell, scratch, sordini, text};
 use crate::tiers::{CONSUME, CREATE, DESCRIBE, PRODUCE};
 use crate::tiers::{await_offload, options, partition, records};
 use serde_json::Value;
 use std::fs;
+use std::ops::Range;
 use std::path::Path;
 use std::process::Output;
 
@@ -18,6 +19,14 @@ fn copy(from: &Path, to: &Path) {
         fs::create_dir_all(target.parent().expect("a directory")).expect("created");
         // A running cluster may have deleted it since.
         _ = fs::copy(file, target);
+    }
+}
+
+/// Makes a chunk of each record. So few are not merged.
+fn upload_singly(shell: &Shell, numbers: Range<u64>) {
+    for number in numbers {
+        shell.fed(PRODUCE, &records(number..number + 1));
+        await_offload(|words| shell.ok(words));
     }
 }
 
@@ -190,13 +199,13 @@ fn a_restored_broker_deletes_what_it_releases_and_the_rest_on_command() {
     let dir = scratch();
     let [data, backup, restored, store] = ["a", "backup", "b", "store"].map(|n| dir.path().join(n));
     let shell = start(&data, &url(&store), &[]);
-    fill(|words, input| shell.fed(words, input));
+    shell.ok(CREATE);
+    upload_singly(&shell, 0..3);
     shell.broker.stop();
     let inherited = files(&store.join("topics"));
     copy(&data, &backup);
     let shell = start(&data, &url(&store), &[]);
-    shell.fed(PRODUCE, &records(250..260));
-    await_offload(|words| shell.ok(words));
+    upload_singly(&shell, 3..4);
     shell.broker.stop();
     let mut later = files(&store.join("topics"));
     later.retain(|chunk| !inherited.contains(chunk));
@@ -206,9 +215,7 @@ fn a_restored_broker_deletes_what_it_releases_and_the_rest_on_command() {
     assert!(out.status.success(), "{}", text(&out.stderr));
 
     let shell = start(&restored, &at, &[]);
-    let first = shell.ok("store skip history --offset 0 --force --yes --json");
-    let first: Value = serde_json::from_str(&first).expect("JSON");
-    assert_eq!(shell.ok(CONSUME), lines(first["end_offset"].as_u64().expect("an end") as _..250));
+    assert_eq!(shell.ok(CONSUME), lines(0..3));
     shell.ok("topic delete history");
     shell.broker.stop();
     let shell = start(&restored, &at, &[]);
@@ -222,6 +229,25 @@ fn a_restored_broker_deletes_what_it_releases_and_the_rest_on_command() {
         status(|words| shell.ok(words))["left_over_objects"] == 0
     });
     assert!(files(&store.join("topics")).is_empty());
+}
+
+#[test]
+fn a_lost_chunk_fails_the_check_until_it_is_skipped() {
+    let dir = scratch();
+    let store = dir.path().join("store");
+    let shell = start(&dir.path().join("data"), &url(&store), &[]);
+    shell.ok(CREATE);
+    upload_singly(&shell, 0..3);
+    assert_fails(shell.run("store skip history --offset 1 --yes", ""), "--force");
+    fs::remove_file(&files(&store.join("topics"))[1]).expect("removed");
+    until("the loss is reported", || {
+        text(&shell.run("cluster check", "").stdout).contains("history-0 lacks offsets 1 to 1")
+    });
+    assert_eq!(metric(&shell, "sordini_remote_findings{kind=\"lost_chunk\"}"), 1);
+    assert!(shell.ok("store skip history --offset 1 --dry-run").contains("nothing was changed"));
+    shell.ok("store skip history --offset 1 --yes");
+    assert_eq!(shell.ok(CONSUME), "0\n2\n");
+    shell.ok("cluster check --wait 60");
 }
 
 #[test]
