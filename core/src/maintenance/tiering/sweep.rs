@@ -152,8 +152,8 @@ impl Sweeper {
         if let Some(count) = self.left_over().filter(|count| *count > self.left_over.1) {
             self.left_over.1 = count;
             cx.turn.facts.push(Fact::Warning(format!(
-                "tiered storage: {count} objects are left over from before a restore, a move or a \
-                 loss of records. They stay until `sordini store clean`"
+                "tiered storage: objects from before a restore, a move or a loss of records stay \
+                 in the store until `sordini store clean`: {count}"
             )));
         }
     }
