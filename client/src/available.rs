@@ -116,9 +116,14 @@ impl Cluster {
 
     /// An unknown topic is retried only while it is being created.
     fn current_topic(&mut self, name: &str, create: bool, wait: Duration) -> Result<Topic> {
-        self.with_retries(wait, |cluster| match describe_topic(cluster, name, create) {
-            Err(error) if create || !is_unknown(&error) => Err(error),
-            done => Ok(done),
+        let found =
+            self.with_retries(wait, |cluster| match describe_topic(cluster, name, create) {
+                Err(error) if create || !is_unknown(&error) => Err(error),
+                done => Ok(done),
+            });
+        found.map_err(|error| match is_transient(&error) {
+            true => error.context(format!("gave up after {} s", wait.as_secs())),
+            false => error,
         })?
     }
 
