@@ -12,6 +12,8 @@ use sordini_core::partition::Partition;
 /// The scrub is throttled. With at most so many objects and bytes it reads all before the audit
 /// gives up.
 const SCRUBBED_MAX: (usize, usize) = (100, 50_000);
+/// The same for its listings, of which it reads one page in a task interval.
+const LISTED_MAX: usize = 1500;
 /// So many chunks of similar size make a merged one of eight times that size.
 const RUN: usize = 16;
 
@@ -65,7 +67,8 @@ impl World {
             objects.len() <= SCRUBBED_MAX.0
                 && objects.values().map(|o| o.len()).sum::<usize>() <= SCRUBBED_MAX.1
         };
-        self.store.losses.is_lost(key) && (!objects.contains_key(key) || is_small())
+        let is_unlisted = !objects.contains_key(key) && objects.len() <= LISTED_MAX;
+        self.store.losses.is_lost(key) && (is_unlisted || is_small())
     }
 
     fn unreplaced_tail(&self) -> Option<String> {
@@ -83,6 +86,8 @@ impl World {
             && node.metadata().partition_at(partition.place())?.compaction.point.through.0 == 0;
         // A false confirmation alone loses nothing, since every chunk is read back in time.
         let is_misled = !self.scenario.is_drawn
+            && self.scenario.tool.is_none()
+            && !self.scenario.faults.is_empty()
             && self.scenario.faults.iter().all(|fault| FAULTS[fault.row].name == "store_lies");
         let was_local = |chunk: &&Chunk| is_misled || chunk.next > partition.start();
         let local = manifest.objects().filter(|chunk| is_usable && was_local(chunk));
