@@ -9,8 +9,13 @@ pub(super) const DRAWN_HERE: &[&str] = &["replay"];
 
 pub(super) fn draw(seed: u64, out: &mut String) {
     let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX), Purpose::Tiering);
-    if out.contains("kind = \"tiering\"") && chance.odds(2, 3) {
-        let (rate, own) = (*chance.pick(&[1, 2, 10]), (replay::ROW.draw)(chance));
+    // A tiny journal takes only batches that are too small to fill a link, and most runs have one.
+    let can_fill_link = !out.contains("size = \"tiny\"");
+    if out.contains("kind = \"tiering\"") && (chance.odds(2, 3) || can_fill_link) {
+        let (rate, mut own) = (*chance.pick(&[1, 2, 10]), (replay::ROW.draw)(chance));
+        if can_fill_link && !own.contains("link = ") {
+            own += "link = 250000\n";
+        }
         let _ = write!(
             out,
             "[[load]]\nkind = \"replay\"\nrate = \"{rate}/s\"\ntimeout = \"1s\"\n\
