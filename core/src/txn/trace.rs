@@ -126,7 +126,6 @@ impl Transactions {
 mod tests {
     use super::*;
     use crate::txn::{Producer, saved};
-    use sordini_log::Wall;
 
     /// Replays a whole transaction of an ID, which takes two offsets.
     fn commit(all: &mut Transactions, at: u64, (id, producer_id): (&'static str, i64), index: i32) {
@@ -147,7 +146,7 @@ mod tests {
     }
 
     fn trace(all: &Transactions, since: u64) -> Trace {
-        let now = Now { mono: Mono(0), wall: Wall(0) };
+        let now = Now::default();
         all.trace(now, Some(Offset(since)), &|place| Some(LogId(place.1 as u64))).unwrap()
     }
 
