@@ -90,6 +90,8 @@ pub(super) enum Stage {
     /// The client has only looked up the group's coordinator, first at this tick.
     Joining(Tick),
     Member,
+    /// A producer, which looks up the coordinator only to commit offsets in its transactions.
+    Committer,
     Transaction,
 }
 
@@ -132,7 +134,7 @@ impl Activity {
         let client = self.clients.entry(origin.client.clone()).or_default();
         self.open.entry(id).or_insert_with(|| {
             self.bytes += 2 * ENTRY_BYTES + origin.client.len();
-            client.links.push(Link::default());
+            client.links.push(Link { busy_ms: ms, ..Link::default() });
             (origin.client.clone(), client.links.len() - 1)
         });
         if key == ApiKey::METADATA {
@@ -153,6 +155,13 @@ impl Activity {
             if key != ApiKey::METADATA {
                 link.busy_ms = ms;
             }
+        }
+        if let (Some(_), Some(group)) = (&subject.transactional_id, &subject.group)
+            && let Some(task) =
+                self.memberships.get_mut(&(Arc::from(&**group), origin.client.clone()))
+            && task.stage != Stage::Member
+        {
+            task.stage = Stage::Committer;
         }
         match (&subject.transactional_id, &subject.group) {
             (Some(id), _) if !is_lookup => self.transact(Arc::from(&**id), origin, tick),

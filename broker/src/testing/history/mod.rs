@@ -100,7 +100,7 @@ impl History {
         ms
     }
 
-    /// Notes the end of a client's connection.
+    /// Notes the end of a client's connection. Only the first call counts.
     pub(super) fn closed(&self, node: i32, connection: u64, is_by_client: bool) {
         let end = activity::End { ms: self.now_ms(), is_by_client };
         self.lock().ledger.activity.closed((node, connection), end);

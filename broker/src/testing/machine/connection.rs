@@ -35,8 +35,6 @@ pub struct Connection {
     closing: Option<CloseReason>,
     /// The connection is gone. The broker is told when it has handled what the client had sent.
     closed: Option<CloseReason>,
-    /// Whether the broker or a fault has closed it, and not the client.
-    pub is_closed_here: bool,
 }
 
 enum Stage {
@@ -73,7 +71,6 @@ impl Connection {
             unsent: 0,
             closing: None,
             closed: None,
-            is_closed_here: false,
         }
     }
 
@@ -305,7 +302,7 @@ impl Connection {
     /// Closes the connection after what has been sent.
     fn close(&mut self, why: CloseReason, context: &mut Context<'_>) {
         self.mute();
-        self.is_closed_here |= self.closed.is_none();
+        context.history.closed(context.node, context.conn.0, self.closed.is_some());
         context.net.push(NetOp::Close { conn: context.conn, why });
     }
 

@@ -172,7 +172,7 @@ impl FaultyMachine {
                 Progress::Again => {}
                 Progress::Tell(event) => {
                     if matches!(event, Event::Closed { .. }) {
-                        self.history.closed(self.node, conn.0, !connection.is_closed_here);
+                        self.history.closed(self.node, conn.0, true);
                         self.conns.remove(&conn);
                         self.ready.remove(&conn);
                     }

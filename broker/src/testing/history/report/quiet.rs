@@ -60,6 +60,8 @@ pub(super) fn analyze(context: &Context<'_>, report: &mut Report) {
         let Some(silence) = silence(context, task, latest[&**group] > task.tick) else { continue };
         let Some((partition, count)) = backlog(context, group, &task.client) else { continue };
         let (reason, stage) = match task.stage {
+            // A member may have finished. A test may well wait for the join before it sends input.
+            Stage::Member if count == 0 => continue,
             Stage::Member => ("member", "without leaving"),
             _ => ("join", "before it joined"),
         };
@@ -99,6 +101,7 @@ fn silence<'a>(context: &Context<'a>, task: &Task, has_successor: bool) -> Optio
     let other_side = match task.stage {
         // It assigns partitions itself, or administers the group.
         Stage::Joining(since) if *worked > since => return None,
+        Stage::Committer => return None,
         Stage::Joining(_) | Stage::Member => Side::Producer,
         Stage::Transaction => Side::Consumer,
     };
@@ -142,7 +145,7 @@ fn finding(
     context.finding(at.unwrap_or(&nowhere), Some(&silence.last.origin), after)
 }
 
-/// The first partition that the client should be reading, and the records that wait in it.
+/// The partition that the client should be reading in which most records wait, and their number.
 fn backlog<'a>(
     context: &Context<'a>,
     group: &Arc<str>,
@@ -167,7 +170,7 @@ fn backlog<'a>(
         let count = records.filter(|(_, record)| record.status == Status::Committed).count();
         (at, count as u64)
     };
-    partitions.map(waiting).find(|(_, count)| *count > 0)
+    partitions.map(waiting).max_by_key(|(_, count)| *count)
 }
 
 #[cfg(test)]

@@ -5,6 +5,11 @@ use crate::testing::{Action, BugKind, Fault, FaultKind, NewRecord, TestBroker};
 use sordini_client::consumer::GroupMember;
 use sordini_client::producer::Transaction;
 use sordini_client::{Cluster, Producer, ProducerConfig, Record, Str};
+use sordini_wire::message::Message;
+use sordini_wire::message::header::RequestHeader;
+use sordini_wire::message::txn_offset_commit::TxnOffsetCommitRequest;
+use sordini_wire::primitive::Writer;
+use std::io::Write;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -28,6 +33,25 @@ fn join(cluster: &mut Cluster) -> GroupMember {
     let mut member = GroupMember::new(GROUP, [ORDERS].into(), WAIT);
     member.join(cluster).unwrap();
     member
+}
+
+/// Sends a TxnOffsetCommit, which the client library lacks.
+fn commit_in_transaction(broker: &TestBroker) {
+    let mut out = Writer::frame();
+    let header = RequestHeader {
+        request_api_key: TxnOffsetCommitRequest::API_KEY,
+        request_api_version: 3,
+        client_id: Some("sordini".into()),
+        ..RequestHeader::default()
+    };
+    header.encode(&mut out, 2);
+    let transactional_id = Str::of("t");
+    let request =
+        TxnOffsetCommitRequest { transactional_id, group_id: GROUP, ..Default::default() };
+    request.encode(&mut out, 3);
+    let mut stream = std::net::TcpStream::connect(broker.address()).unwrap();
+    stream.write_all(&out.finish_joined()).unwrap();
+    sordini_client::connection::read_frame(&mut stream).unwrap();
 }
 
 fn disconnect_next(broker: &TestBroker, api: &str) {
@@ -129,7 +153,7 @@ fn a_member_that_stops_without_a_fault_gets_only_a_note() {
 #[test]
 fn clients_that_have_finished_or_wait_for_the_broker_are_not_named() {
     type Script = fn(&TestBroker, Cluster) -> Option<Cluster>;
-    let scripts: [(&str, Script); 5] = [
+    let scripts: [(&str, Script); 6] = [
         ("it has closed without leaving", |broker, mut cluster| {
             join(&mut cluster);
             drop(cluster);
@@ -147,6 +171,13 @@ fn clients_that_have_finished_or_wait_for_the_broker_are_not_named() {
         ("it only reads the group's offsets", |_, mut cluster| {
             cluster.topic("orders", false, WAIT).unwrap();
             sordini_client::group_offsets::committed(&mut cluster, [GROUP].into(), WAIT).unwrap();
+            Some(cluster)
+        }),
+        ("it only commits offsets in transactions", |broker, mut cluster| {
+            cluster.topic("orders", false, WAIT).unwrap();
+            cluster.coordinator(&GROUP).unwrap();
+            commit_in_transaction(broker);
+            connect(broker).with_retries(WAIT, |c| Transaction::begin(c, "t", WAIT)).unwrap();
             Some(cluster)
         }),
         ("its request is held", |broker, mut cluster| {
