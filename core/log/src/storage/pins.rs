@@ -32,7 +32,7 @@ impl Pins {
 }
 
 impl Storage {
-    /// Keeps the files of a segment until [`Storage::unpin`], even if the log start offset passes it.
+    /// Keeps a segment's files until [`Storage::unpin`], even if the log start offset passes it.
     pub fn pin(&mut self, log: LogId, segment: SegmentName) {
         *self.pins.counts.entry((log, segment)).or_default() += 1;
     }
