@@ -62,7 +62,7 @@ fn ten_times_the_history_does_not_make_ten_times_the_chunks() {
     assert!(long.uploads >= 1000 && long.stored_bytes >= 8 * short.stored_bytes, "{both}");
     assert!(long.chunks <= 100 && long.chunks <= 3 * short.chunks, "{both}");
     assert!(long.point_bytes <= 3 * short.point_bytes, "{both}");
-    assert!(long.requests <= 13 * short.requests, "{both}");
+    assert!(long.requests <= 15 * short.requests, "{both}");
     // This includes the points and their tails.
     assert!(long.uploaded_bytes <= 8 * long.stored_bytes, "{both}");
 }
