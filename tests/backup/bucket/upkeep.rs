@@ -69,6 +69,29 @@ fn small_chunks_are_merged_and_restored() {
 }
 
 #[test]
+fn a_read_only_copy_follows_the_merges_of_its_source() {
+    let scratch = scratch();
+    let (dir, source) = (scratch.path(), start(scratch.path(), "source"));
+    source.ok(&format!("topic create events {TIERED} --config local.retention.bytes=0"));
+    let upload = |n| {
+        source.fed("produce events", &format!("{n}\n"));
+        crate::tiers::await_offload(|_| source.ok("topic describe events --json"));
+    };
+    (10..14).for_each(upload);
+    await_recovery_point(dir);
+    let copied = objects(dir, "topics");
+    ok(&run("restore", Path::new(&url(dir)), &dir.join("copy"), &["--read-only"]));
+    (14..22).for_each(upload);
+    until("the merged chunks are deleted", || !copied[1].exists());
+
+    let mut args = tiering(dir);
+    args.push("--set=remote.log.storage.read.only=true".into());
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    let copy = Shell { broker: Broker::start(&dir.join("copy"), &args) };
+    assert_eq!(copy.ok("consume events"), crate::members::lines(10..14));
+}
+
+#[test]
 fn a_recovery_point_without_an_offline_partition_keeps_transactions_whole() {
     let mut nodes = SecuredCluster::found(|dir, _| tiering(dir));
     let dir = &nodes.dir().to_owned();

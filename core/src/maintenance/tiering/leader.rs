@@ -50,7 +50,9 @@ impl Tiering {
             self.read_warning.report(cx.turn, &what);
         }
         let (place, metadata) = (partition.place(), &replicas.metadata);
-        let change = next_change(partition, metadata.manifest(place));
+        let manifest = metadata.manifest(place);
+        let change = next_change(partition, manifest)
+            .or_else(|| self.follower.next_change(place, manifest?));
         let (epoch, seen) = (partition.epoch().0, metadata.end());
         // Retention under load always has a change, which must not starve the uploads.
         let change = change.map(|change| Update { place, epoch, seen, change });

@@ -25,7 +25,7 @@ use crate::metadata::{MetadataRecord, PartitionId};
 use crate::peers::frame::CutMessage;
 use crate::replicas::Replicas;
 use crate::replicas::remote::{CustodyTask, Purpose};
-use crate::seam::store::StoreCompletion;
+use crate::seam::store::{StoreCompletion, StoreErrorKind};
 use crate::seam::{DiskResult, Fact, NodeId};
 use custody::Custody;
 use cuts::Cuts;
@@ -59,6 +59,7 @@ pub(crate) struct Tiering {
     pub cuts: Cuts,
     pub custody: Custody,
     inherited: Inherited,
+    follower: cuts::Follower,
     uploads: Uploads,
     merges: merge::Merges,
     rechecks: repair::Rechecks,
@@ -207,7 +208,11 @@ impl Tiering {
             Some(Purpose::Upload(log) | Purpose::Readback(log)) => {
                 self.uploads.on_store(replicas, cx, log, result)
             }
+            Some(Purpose::Follow) => self.follower.on_store(replicas, result),
             Some(Purpose::Read(part)) => {
+                if result.as_ref().is_err_and(|error| error.kind == StoreErrorKind::NotFound) {
+                    self.follower.on_missing(replicas, cx);
+                }
                 let now = cx.now();
                 replicas.on_remote_read(cx.waits, now, part, result);
             }

@@ -33,6 +33,8 @@ pub(crate) enum Purpose {
     Readback(LogId),
     /// The download of a small chunk of this log.
     Merge(LogId),
+    /// A read-only copy looks for the chunks that have replaced its own.
+    Follow,
     /// The taking of cuts.
     Cut(CutTask),
 }

@@ -14,8 +14,9 @@ const WARNING_MS: u64 = 60_000;
 const NOTICE_TICKS: u64 = 50;
 
 /// Why a fork misses an object.
-const EXPIRED: &str = ". These records have probably expired in the cluster that owns the store: \
-                       read from a later offset, or start again from a newer recovery point";
+const EXPIRED: &str = ". If the cluster that owns the store has merged it, this copy follows. \
+                       Otherwise its records have probably expired there: read from a later \
+                       offset, or start again from a newer recovery point";
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReadWarnings {

@@ -26,13 +26,13 @@ pub(super) struct Catalog {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Loading {
-    header: CutHeader,
+pub(super) struct Loading {
+    pub header: CutHeader,
     /// The size and CRC of what was read.
-    read: (u64, u32),
+    pub read: (u64, u32),
     /// The beginning of the next entry.
-    rest: BytesMut,
-    index: Index,
+    pub rest: BytesMut,
+    pub index: Index,
 }
 
 impl Catalog {
@@ -135,7 +135,7 @@ impl Catalog {
 
 impl Loading {
     /// Decodes the entries that these bytes complete. False if they are corrupt.
-    fn take(&mut self, bytes: &[u8]) -> bool {
+    pub fn take(&mut self, bytes: &[u8]) -> bool {
         let mut hasher = crc32fast::Hasher::new_with_initial(self.read.1);
         hasher.update(bytes);
         self.read = (self.read.0 + bytes.len() as u64, hasher.finalize());

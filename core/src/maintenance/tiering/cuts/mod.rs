@@ -11,10 +11,12 @@
 //! | `lacking` | the controller | keeps transactions whole without the partitions that are unavailable |
 //! | `writer` | the controller | encodes the object of a cut |
 //! | `catalog` | the controller | knows which objects the kept cuts name |
+//! | `follow` | leaders of a read-only copy | takes over the chunks that its source has merged |
 //! | `responder`, `uploader` | leaders | serve the requests |
 
 mod attempt;
 mod catalog;
+mod follow;
 mod lacking;
 mod requests;
 mod responder;
@@ -24,6 +26,7 @@ mod uploader;
 mod writer;
 
 pub(super) use attempt::name_of;
+pub(super) use follow::Follower;
 pub(super) use schedule::Schedule;
 
 use super::{Output, Uploads};
