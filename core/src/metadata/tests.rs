@@ -428,8 +428,8 @@ fn a_record_of_a_newer_program_is_refused_by_name() {
     assert_eq!(error, RecordError::Unknown { kind: 99, version: 0 });
     let error = MetadataRecord::decode(&[0, 1, 0, 7]).unwrap_err();
     assert_eq!(error, RecordError::Unknown { kind: 1, version: 7 });
-    let error = Committed::load(5, &Metadata::new().save()).unwrap_err();
-    assert_eq!(error, RecordError::UnknownSave { version: 5 });
+    let error = Committed::load(99, &Metadata::new().save()).unwrap_err();
+    assert_eq!(error, RecordError::UnknownSave { version: 99 });
 }
 
 #[test]
