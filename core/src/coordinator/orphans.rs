@@ -197,7 +197,7 @@ impl Coordinators {
         if !std::mem::replace(&mut inquiry.is_reported, true) {
             cx.turn.facts.push(Fact::Warning(format!(
                 "{what} is hanging and its outcome is unknown: {cause}. read_committed consumers \
-                 stop there. To abort it, run kafka-transactions.sh abort --topic {topic} \
+                 stop there. To abort it, run sordini transaction abort --topic {topic} \
                  --partition {index} --start-offset {first}"
             )));
         }

@@ -49,8 +49,7 @@ impl DynamicSettings {
         {
             out.facts.push(Fact::Warning(format!(
                 "{INSYNC}={given} has no effect: the cluster has stored {stored}, at its first \
-                 start or later. Change it with kafka-configs --entity-type brokers \
-                 --entity-default"
+                 start or later. Change it with `sordini broker config --set`"
             )));
         }
         let mut limits = ConnectionLimits::read(&local.config.listeners, value);
@@ -71,7 +70,7 @@ impl DynamicSettings {
 
 /// Why a stored setting has no effect. Older releases stored some that are refused now.
 fn warning(key: &str, value: &str) -> Option<String> {
-    const REMEDY: &str = "Delete it with kafka-configs --delete-config.";
+    const REMEDY: &str = "Delete it with `sordini broker config --unset`.";
     let is_static = table::given(key).is_some_and(|row| !row.is_dynamic());
     let why = match BrokerConfig::judge(key, value) {
         _ if is_static => format!("It is read from the configuration file only. {REMEDY}"),

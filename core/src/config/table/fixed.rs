@@ -33,7 +33,7 @@ pub const FIXED: &[Row] = &[
     row("alter.config.policy.class.name", Class, None, Any, ReadOnly, Default,
         "Java policy classes cannot be loaded; restrict ALTER_CONFIGS with ACLs and remove the key."),
     row("client.quota.callback.class", Class, None, Any, ReadOnly, Default,
-        "Java quota callbacks cannot be loaded; set quotas with kafka-configs and remove the key."),
+        "Java quota callbacks cannot be loaded; use `sordini quota set`, and remove the key."),
     row("controller.quorum.auto.join.enable", Boolean, Some("false"), Any, ReadOnly, All,
         "The nodes listed in the configuration join the cluster automatically, and no others do."),
     row("create.topic.policy.class.name", Class, None, Any, ReadOnly, Default,
