@@ -1,7 +1,7 @@
 //! A cut, or recovery point: a consistent state of the cluster in the object store.
 //!
-//! Its object has an index of the partitions, and the metadata (docs/bucket-restore.md). Each has
-//! its own CRC, so a controller reads back the index without the credentials.
+//! Its object has an index of the partitions, and the metadata (docs/internals/formats.md). Each
+//! has its own CRC, so a controller reads back the index without the credentials.
 
 use super::codec::{put_chunk, put_manifest};
 use super::{Chunk, ChunkName, Manifest, Rollback, Stale};
