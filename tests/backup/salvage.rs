@@ -371,7 +371,8 @@ fn any_change_in_the_store_is_a_sign_of_life_whatever_the_clocks_say() {
     let crowd = dir.join("bucket").join(partition_prefix(place));
     put_back(&(0..1001).map(|n| (crowd.join(format!("0-foreign-{n}")), Vec::new())).collect());
     const DAY_MS: i64 = 86_400_000;
-    let writers: [&(dyn Fn(&Path, i64) + Sync); 4] = [
+    type Writer<'a> = &'a (dyn Fn(&Path, i64) + Sync);
+    let writers: [Writer<'_>; 4] = [
         &|site, turn| beat(site, turn - DAY_MS),
         &|site, turn| beat(site, turn + DAY_MS),
         &upload,

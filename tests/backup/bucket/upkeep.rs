@@ -26,7 +26,8 @@ fn an_idle_broker_replaces_lost_empty_and_corrupt_objects() {
     until("the upload", || {
         partition(&source.ok("topic describe events --json"))["last_tiered_offset"] == 0
     });
-    let harms: [(&str, fn(&Path)); 3] = [
+    type Harm = fn(&Path);
+    let harms: [(&str, Harm); 3] = [
         ("topics", |path| _ = fs::remove_file(path)),
         ("cuts/points", |path| _ = fs::write(path, "")),
         ("cuts/topics", |path| {

@@ -202,7 +202,7 @@ impl<'a> Pairing<'a> {
             for &print in sent.records.iter().filter(|print| print.links().any(|l| l == link)) {
                 // An equal output shows no retry if the group often writes equal ones.
                 let later = contents.get(&print.content).filter(|(_, tick)| *tick > sent.tick);
-                if !later.is_some_and(|(count, _)| *count == 1) && seen.insert(print) {
+                if later.is_none_or(|(count, _)| *count != 1) && seen.insert(print) {
                     all.push(Output { sent, print, is_stored: false });
                 }
             }
