@@ -1,6 +1,7 @@
 //! The options that select a cluster: bootstrap brokers, timeout and client properties.
 //!
 //! A flag overrides the environment, which overrides a file of properties, and that a profile.
+//! `--profile` is a flag too: the environment must not redirect it to another cluster.
 
 use crate::topic::pair;
 use crate::{profile, registry};
@@ -42,8 +43,8 @@ pub struct BrokerArg {
 /// The options that the clients of brokers and of schema registries share.
 #[derive(Args, Clone, Debug)]
 pub struct ClientArgs {
-    /// Take the settings that nothing else gives from this profile [default: $SORDINI_PROFILE, or
-    /// that of `sordini profile use`]
+    /// Take the settings that no other option gives from this profile [default: $SORDINI_PROFILE,
+    /// or that of `sordini profile use`]
     #[arg(long, value_name = "NAME")]
     profile: Option<String>,
     /// How long to retry connection failures and retriable errors [default: 30]
@@ -137,19 +138,15 @@ impl BrokerArg {
     }
 
     fn resolve(&self) -> Result<(Brokers, Security)> {
-        let file = config_file(self.client.command_config.clone());
+        let file = self.client.file();
         let given: Properties = self.client.properties.iter().cloned().collect();
         let mut all = self.client.merged(self.names_brokers())?;
         all.retain(|key, value| !value.is_empty() || key != PROTOCOL);
+        let named = if self.client.has_profile() { &all } else { &given };
+        let is_named = client_properties::brokers(named).is_some();
         let Bootstrap { brokers, protocol } = match (&self.broker, variable(BROKER_VARIABLE)) {
             (Some(bootstrap), _) => bootstrap.clone(),
-            (None, Some(text)) if client_properties::brokers(&given).is_none() => {
-                if self.client.profile.is_some() {
-                    let text = crate::output::visible(&text);
-                    eprintln!("sordini: warning: {BROKER_VARIABLE}={text} overrides the profile");
-                }
-                text.parse().context(BROKER_VARIABLE)?
-            }
+            (None, Some(text)) if !is_named => text.parse().context(BROKER_VARIABLE)?,
             (None, _) => client_properties::brokers(&all).unwrap_or(BROKER).parse()?,
         };
         if let Some(protocol) = protocol {
@@ -174,6 +171,16 @@ impl ClientArgs {
         Duration::from_secs(self.timeout.unwrap_or(30).into())
     }
 
+    /// Whether the command line names a profile.
+    pub fn has_profile(&self) -> bool {
+        self.profile.is_some()
+    }
+
+    fn file(&self) -> Option<PathBuf> {
+        let given = self.command_config.clone();
+        if self.has_profile() { given } else { config_file(given) }
+    }
+
     /// The value of a `-X` property.
     pub fn given(&self, key: &str) -> Option<String> {
         self.properties.iter().rfind(|(name, _)| name == key).map(|(_, value)| value.clone())
@@ -182,7 +189,7 @@ impl ClientArgs {
     /// The properties of the profile, the file and the command line. The default profile is left
     /// out if anything else names a server, which must not get its credentials.
     pub fn merged(&self, is_server_named: bool) -> Result<Properties> {
-        let file = config_file(self.command_config.clone());
+        let file = self.file();
         let given: Properties = self.properties.iter().cloned().collect();
         if let Some(key) = given.keys().find(|key| !is_supported(key)) {
             bail!("-X {key}: this command does not support that property; see its --help");
@@ -193,12 +200,7 @@ impl ClientArgs {
         let name = name.or_else(|| profile::default_name().filter(|_| !is_named));
         let mut all = name.as_deref().map(profile::load).transpose()?.unwrap_or_default();
         if let Some(file) = file {
-            let of_file = read(&file)?;
-            let is_surprise = self.profile.is_some() && self.command_config.is_none();
-            if is_surprise && client_properties::brokers(&of_file).is_some() {
-                eprintln!("sordini: warning: {CONFIG_VARIABLE} overrides the profile's brokers");
-            }
-            client_properties::merge(&mut all, &of_file);
+            client_properties::merge(&mut all, &read(&file)?);
         }
         client_properties::merge(&mut all, &given);
         Ok(all)

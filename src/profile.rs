@@ -232,8 +232,8 @@ Examples:
   sordini profile set test -X sasl.username=alice --ask sasl.password < password.txt
   sordini topic list --profile prod
 
-Profiles are files with the mode 600 in ~/.config/sordini/profiles. Flags, environment variables and
---command-config override their settings.";
+Profiles are files with the mode 600 in ~/.config/sordini/profiles. Other options override their
+settings. So do environment variables, unless --profile names the profile.";
 
 const USE_EXAMPLES: &str = "\
 Examples:

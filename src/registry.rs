@@ -74,9 +74,10 @@ impl RegistryArg {
     /// Reads the settings; nothing is sent yet.
     pub fn open(&self, client: &ClientArgs, names_brokers: bool) -> Result<Registry> {
         let named = self.registry.clone().or_else(|| client.given(URL));
-        let named = named.or_else(|| variable(URL_VARIABLE));
+        let named = named.or_else(|| variable(URL_VARIABLE).filter(|_| !client.has_profile()));
         let all = client.merged(names_brokers || named.is_some())?;
-        let urls = named.or_else(|| all.get(URL).cloned()).context(
+        let urls = named.or_else(|| all.get(URL).cloned()).or_else(|| variable(URL_VARIABLE));
+        let urls = urls.context(
             "no schema registry is known; give the --http address of a node as --registry URL, or \
              set SORDINI_REGISTRY",
         )?;
