@@ -156,3 +156,16 @@ fn repeated_failures_are_counted_and_text_of_users_stays_text() {
     assert!(log.contains(r#"resource="group:g\n\u{1b}[2J\" outcome=\"denied""#), "{log}");
     assert!(!log.contains("s3cret") && !log.contains('\u{1b}'), "{log}");
 }
+
+#[test]
+fn the_defaults_of_the_brokers_neither_block_nor_erase_the_topic() {
+    let dir = scratch();
+    let shell = Shell { broker: Broker::start(dir.path(), &["--set", "audit.topic.enable=true"]) };
+    until("the audit topic", || shell.ok("topic list").contains(TOPIC));
+    shell.ok("broker config --set message.max.bytes=100 --set log.retention.bytes=1");
+    let shown = shell.ok(&format!("topic describe {TOPIC} --all --json"));
+    let shown: Value = serde_json::from_str(&shown).unwrap();
+    assert_eq!(shown["configs"]["retention.bytes"], "-1");
+    shell.ok("topic create later");
+    until("the event", || shell.ok(&format!("consume {TOPIC}")).contains("topic:later"));
+}

@@ -28,8 +28,16 @@ const RETRY: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long failures last before the first warning, and between two.
 const WARNING: Duration = Duration::from_secs(60);
-/// 90 days.
-const RETENTION_MS: &str = "7776000000";
+/// Set on the topic, so that no dynamic default of the brokers erases or rejects events.
+const CONFIGS: [(&str, &str); 5] = [
+    ("cleanup.policy", "delete"),
+    // 90 days.
+    ("retention.ms", "7776000000"),
+    ("retention.bytes", "-1"),
+    ("max.message.bytes", "1048588"),
+    // The limits on a producer's timestamps do not apply then.
+    ("message.timestamp.type", "LogAppendTime"),
+];
 
 /// The events that are not in the topic yet.
 #[derive(Default)]
@@ -211,7 +219,7 @@ impl Work {
         })?;
         let Some(nodes) = nodes else { return Ok(()) };
         let topic = NewTopic::new(TOPIC).partitions(1).replication_factor(nodes.clamp(1, 3) as i16);
-        let topic = topic.config("cleanup.policy", "delete").config("retention.ms", RETENTION_MS);
+        let topic = CONFIGS.into_iter().fold(topic, |topic, (key, value)| topic.config(key, value));
         crate::topics::create(&mut Connection::local(&*self.local.connector, TIMEOUT)?, &[topic])
     }
 }
