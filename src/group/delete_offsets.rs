@@ -56,7 +56,11 @@ pub fn run(args: &DeleteOffsetsArgs) -> Result<()> {
         all.map(|(partition, committed)| (partition, Some(committed.offset))).collect()
     };
     offsets.retain(|((topic, index), _)| selects(&args.topics, topic, *index));
-    ensure!(!offsets.is_empty(), "the group {} has no offset in these partitions", visible(&name));
+    for one in args.topics.chunks(1) {
+        let has_offset = offsets.iter().any(|((topic, index), _)| selects(one, topic, *index));
+        let (group, topic) = (visible(&name), visible(&one[0].0));
+        ensure!(has_offset, "the group {group} has no offset in these partitions of {topic}");
+    }
     let rows = offsets.iter().map(|((topic, index), offset)| {
         json!({ "topic": &**topic, "partition": index, "offset": offset })
     });

@@ -51,6 +51,9 @@ impl Row<'_> {
 /// The ends of partitions, by topic and partition.
 pub type Ends = BTreeMap<(Str, i32), i64>;
 
+/// The number of partitions of each topic.
+type Counts = BTreeMap<Str, i32>;
+
 /// How far a group has read.
 enum Positions {
     Committed(Offsets),
@@ -66,17 +69,31 @@ pub struct Lag {
 }
 
 impl Lag {
-    fn of(group: &Group, positions: &Positions, ends: &Ends) -> Lag {
+    /// None if no partition is known: brokers hide the topics that the client may not describe.
+    fn of(group: &Group, positions: &Positions, ends: &Ends, counts: &Counts) -> Option<Lag> {
         let terms: Vec<Option<i64>> = match positions {
-            Positions::Committed(all) => rows(group, all, ends).iter().map(Row::lag).collect(),
+            Positions::Committed(all) => {
+                let rows = rows(group, all, ends);
+                let mut terms: BTreeMap<(Str, i32), Option<i64>> = BTreeMap::new();
+                // Records also wait in the partitions in which the group has never committed.
+                for topic in BTreeSet::from_iter(rows.iter().map(|row| row.topic)) {
+                    for index in 0..counts.get(topic).copied().unwrap_or(0) {
+                        let place = (topic.clone(), index);
+                        let lag = ends.get(&place).copied().filter(|end| *end == 0);
+                        terms.insert(place, lag);
+                    }
+                }
+                terms.extend(rows.iter().map(|r| ((r.topic.clone(), r.partition), r.lag())));
+                terms.into_values().collect()
+            }
             Positions::Share(all) => {
                 share::rows(group, all).values().map(|row| row.0.lag).collect()
             }
         };
         let unknown = terms.iter().filter(|term| term.is_none()).count() as u64;
         // An offset beyond the end must not cancel the lag of other partitions.
-        let known = terms.into_iter().flatten().fold(0, |sum, lag| lag.max(0).saturating_add(sum));
-        Lag { known, unknown }
+        let known = terms.iter().flatten().fold(0, |sum, &lag| lag.max(0).saturating_add(sum));
+        (!terms.is_empty()).then_some(Lag { known, unknown })
     }
 }
 
@@ -93,8 +110,9 @@ pub fn lags(
     wait: Duration,
 ) -> Result<BTreeMap<Str, Lag>> {
     let groups = read(cluster, names, wait, &mut Vec::new())?;
-    let ends = ends(cluster, &groups)?;
-    Ok(groups.into_iter().map(|(name, group, at)| (name, Lag::of(&group, &at, &ends))).collect())
+    let (ends, counts) = ends(cluster, &groups)?;
+    let lag = |(name, group, at)| Some((name, Lag::of(&group, &at, &ends, &counts)?));
+    Ok(groups.into_iter().filter_map(lag).collect())
 }
 
 /// Runs the command.
@@ -113,7 +131,8 @@ pub fn run(args: DescribeArgs) -> Result<()> {
     }
     let mut refused = Vec::new();
     let groups = read(&mut cluster, names, wait, &mut refused)?;
-    show(&groups, &ends(&mut cluster, &groups)?, args.json)?;
+    let (ends, counts) = ends(&mut cluster, &groups)?;
+    show(&groups, &ends, &counts, args.json)?;
     let is_outage = |error: &anyhow::Error| is_retriable(error) || is_disconnected(error);
     if refused.iter().all(is_outage) {
         missing.extend(refused.drain(..).map(|error| story(&error)));
@@ -150,7 +169,12 @@ fn read(
     Ok(groups)
 }
 
-fn show(groups: &[(Str, Group, Positions)], ends: &Ends, is_json: bool) -> Result<()> {
+fn show(
+    groups: &[(Str, Group, Positions)],
+    ends: &Ends,
+    counts: &Counts,
+    is_json: bool,
+) -> Result<()> {
     let as_json = |(name, group, positions): &(Str, Group, Positions)| {
         let mut shown = match positions {
             Positions::Committed(all) => in_json(name, group, &rows(group, all, ends)),
@@ -160,8 +184,9 @@ fn show(groups: &[(Str, Group, Positions)], ends: &Ends, is_json: bool) -> Resul
                 shown
             }
         };
-        let lag = Lag::of(group, positions, ends);
-        (shown["lag"], shown["lag_unknown"]) = (json!(lag.known), json!(lag.unknown));
+        let lag = Lag::of(group, positions, ends, counts);
+        shown["lag"] = json!(lag.map(|lag| lag.known));
+        shown["lag_unknown"] = json!(lag.map(|lag| lag.unknown));
         shown
     };
     let as_text = |(name, group, positions): &(Str, Group, Positions)| {
@@ -171,9 +196,10 @@ fn show(groups: &[(Str, Group, Positions)], ends: &Ends, is_json: bool) -> Resul
                 heading(name, group) + &share::to_text(group, all, ends) + &members(group)
             }
         };
-        match Lag::of(group, positions, ends) {
-            lag @ Lag { unknown: 0, .. } => format!("{text}\ntotal lag {lag}\n"),
-            lag => {
+        match Lag::of(group, positions, ends, counts) {
+            None => text,
+            Some(lag @ Lag { unknown: 0, .. }) => format!("{text}\ntotal lag {lag}\n"),
+            Some(lag) => {
                 format!(
                     "{text}\ntotal lag {lag} (unknown in {})\n",
                     count(lag.unknown, "partition")
@@ -187,8 +213,8 @@ fn show(groups: &[(Str, Group, Positions)], ends: &Ends, is_json: bool) -> Resul
     })?)
 }
 
-/// Where the partitions end that these groups read or have read.
-fn ends(cluster: &mut Cluster, groups: &[(Str, Group, Positions)]) -> Result<Ends> {
+/// The ends of all partitions of the topics that these groups read or have read.
+fn ends(cluster: &mut Cluster, groups: &[(Str, Group, Positions)]) -> Result<(Ends, Counts)> {
     let mut wanted: BTreeSet<(Str, i32)> = BTreeSet::new();
     for (_, group, positions) in groups {
         match positions {
@@ -199,7 +225,16 @@ fn ends(cluster: &mut Cluster, groups: &[(Str, Group, Positions)]) -> Result<End
             wanted.extend(partitions.iter().map(|partition| (topic.clone(), *partition)));
         }
     }
-    groups::end_offsets(cluster, &wanted)
+    let topics = BTreeSet::from_iter(wanted.iter().map(|(topic, _)| topic.clone()));
+    let mut counts = Counts::new();
+    if !topics.is_empty() {
+        for topic in cluster.metadata(Some(topics.into_iter().collect()), false)?.topics {
+            let (name, count) = (topic.name.unwrap_or_default(), topic.partitions.len() as i32);
+            wanted.extend((0..count).map(|index| (name.clone(), index)));
+            counts.insert(name, count);
+        }
+    }
+    Ok((groups::end_offsets(cluster, &wanted)?, counts))
 }
 
 /// All partitions of a group, sorted.

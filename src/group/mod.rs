@@ -181,7 +181,7 @@ Examples:
   sordini group list --json --broker broker1.example:9092
 
 A lag that begins with >= lacks the partitions that are offline or have no committed offset. JSON
-counts those as lag_unknown.";
+counts those as lag_unknown. Topics that you may not describe are invisible, and not counted.";
 
 const DESCRIBE_EXAMPLES: &str = "Examples:
   sordini group describe billing

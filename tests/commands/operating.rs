@@ -45,7 +45,7 @@ const LOGIN: &str = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN
                      -X sasl.username=admin -X sasl.password=planted-password";
 
 #[test]
-fn a_profile_is_private_and_yields_to_flags_and_the_environment() {
+fn a_profile_is_private_and_the_environment_does_not_redirect_a_named_one() {
     let dir = scratch();
     let secured = with_password(dir.path(), "", &[]);
     let open = Broker::start(&dir.path().join("open"), &[]);
@@ -68,7 +68,13 @@ fn a_profile_is_private_and_yields_to_flags_and_the_environment() {
     // A SASL handshake would fail there, so the default's password was not offered.
     run(&[], &format!("health -b {open_at}"), true, &open_at);
     run(&[("SORDINI_BROKER", &open_at)], "health", true, &open_at);
-    run(&[("SORDINI_BROKER", &secured_at)], "health --profile prod", true, "overrides the profile");
+    run(&[("SORDINI_BROKER", &secured_at)], "health --profile open", true, &open_at);
+    fs::write(dir.path().join("other"), format!("bootstrap.servers={secured_at}\n")).unwrap();
+    run(&[("SORDINI_COMMAND_CONFIG", "other")], "health --profile open", true, &open_at);
+    let registry = format!("http://{}", reserve());
+    run(&[], &format!("profile set open --registry {registry}"), true, "saved");
+    let list = "schema list --profile open --timeout 0";
+    run(&[("SORDINI_REGISTRY", "no URL")], list, false, &registry);
     run(&[], "profile set ../x", false, "expected a profile name");
     run(&[], "profile set prod -X linger.ms=1", false, "not a connection setting");
     run(&[], "profile set prod --registry http://a:planted@localhost", false, "not in the URL");
@@ -155,6 +161,30 @@ fn durations_and_sizes_take_units_and_checks_print_json() {
         (out.status.code(), &shown["errors"][0]["key"]),
         (Some(1), &json!("num.partitions"))
     );
+}
+
+#[test]
+fn a_lag_is_exact_only_if_it_covers_the_partitions_with_records() {
+    let dir = scratch();
+    let keys = [AUTHORIZER, "allow.everyone.if.no.acl.found=true"].map(|key| ["--set", key]);
+    let shell = Shell { broker: Broker::start(dir.path(), keys.as_flattened()) };
+    let lags = || {
+        ["list", "describe"].map(|verb| {
+            let group = &parse(&shell.ok(&format!("group {verb} --json")))[0];
+            json!([group["lag"], group["lag_unknown"]])
+        })
+    };
+    shell.ok("topic create t --partitions 3");
+    shell.fed("produce t --partition 0", "a\n");
+    shell.ok("group reset g --topic t:0 --to 0 --execute");
+    assert_eq!(lags(), [json!([1, 0]), json!([1, 0])]);
+    shell.fed("produce t --partition 1", "b\n");
+    let refused = shell.refused("group delete-offsets g --topic t --topic typo --yes");
+    assert!(refused.contains("partitions of typo"), "{refused}");
+    assert_eq!(lags(), [json!([1, 1]), json!([1, 1])]);
+    // With an ACL for somebody else, the topic and its offsets are hidden.
+    shell.ok("acl add alice read --topic t");
+    assert_eq!(lags(), [json!([null, null]), json!([null, null])]);
 }
 
 #[test]
