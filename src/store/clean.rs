@@ -1,13 +1,14 @@
 //! `sordini store clean`: deletes what the cluster does not need, and does not delete by itself.
 
 use super::job::Session;
+use super::survey;
 use crate::cli::BrokerArg;
 use crate::confirm::Confirm;
-use crate::output::{count, table};
+use crate::output::{count, table, visible};
 use anyhow::{Result, bail};
 use clap::Args;
 use serde_json::json;
-use sordini_core::base::store_status::{StoreCommand, StoreReply};
+use sordini_core::base::store_status::{FindingKind, StoreCommand, StoreReply};
 
 /// For the help text.
 pub const EXAMPLES: &str = "\
@@ -21,6 +22,9 @@ not list. They may have the only copy of records, so check the restored cluster 
 /// `sordini store clean`
 #[derive(Args, Debug)]
 pub struct CleanArgs {
+    /// Delete them although a chunk is lost, or the recovery point lacks a partition
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     confirm: Confirm,
     /// Print JSON
@@ -54,6 +58,9 @@ pub fn run(args: &CleanArgs) -> Result<()> {
                        "chunks": chunks.collect::<Vec<_>>(), "postponed": more });
     let objects = count(total, "object");
     let mut execute = || -> Result<bool> {
+        if total > 0 && !args.force {
+            refuse_if_incomplete(&mut session)?;
+        }
         if total == 0 || !args.confirm.to(&format!("delete {objects} for good"))? {
             return Ok(false);
         }
@@ -61,4 +68,22 @@ pub fn run(args: &CleanArgs) -> Result<()> {
     };
     let outcome = execute();
     session.finish(plan, outcome, &format!("deleted {objects}"))
+}
+
+/// What the cluster's own objects lack, those that are left over may have.
+fn refuse_if_incomplete(session: &mut Session) -> Result<()> {
+    let survey = session.cluster.with_retries(session.timeout, survey::take)?;
+    let Some(controller) = survey.controller() else {
+        bail!("the controller has not reported on the store, so nothing was changed; try again");
+    };
+    let mut findings = controller.findings.iter();
+    match findings.find(|finding| finding.kind != FindingKind::CorruptRecords) {
+        None => Ok(()),
+        Some(finding) => bail!(
+            "the store lacks records of {}-{}, and these objects may have their only copy, so \
+             nothing was changed. Resolve what `sordini store status` shows, or add --force",
+            visible(&finding.topic),
+            finding.partition
+        ),
+    }
 }

@@ -100,7 +100,8 @@ fn objects(status: &StoreStatus, issues: &mut Issues) {
         let (is_problem, what) = match finding.kind {
             FindingKind::LostChunk => {
                 let last = to.saturating_sub(1);
-                let remedy = "Put the object back, or give it up with `sordini store skip`";
+                let remedy = "Unless a replica uploads them again, put the object back, or give \
+                              them up with `sordini store skip`";
                 (true, format!("lacks offsets {from} to {last} in the store: {detail}. {remedy}"))
             }
             // It is still reported after the partition has returned, until the next point.

@@ -46,7 +46,7 @@ pub struct MoveArgs {
 }
 
 /// The first offset on each leader's disk.
-type Starts = BTreeMap<(String, i32), u64>;
+pub(super) type Starts = BTreeMap<(String, i32), u64>;
 
 /// Chunks that the store lacks.
 struct Missing {
@@ -96,7 +96,7 @@ pub fn run(args: &MoveArgs) -> Result<()> {
 }
 
 /// A node that does not own its store deletes no segment, so these do not advance meanwhile.
-fn local_starts(cluster: &mut Cluster, missing: &[ChunkRange]) -> Result<Starts> {
+pub(super) fn local_starts(cluster: &mut Cluster, missing: &[ChunkRange]) -> Result<Starts> {
     let places: BTreeSet<(&str, i32)> = missing.iter().map(|r| (&*r.topic, r.partition)).collect();
     let names: BTreeSet<Str> = places.iter().map(|(topic, _)| Str::from(*topic)).collect();
     let (mut wanted, mut starts) = (Vec::new(), Starts::new());

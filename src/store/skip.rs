@@ -1,6 +1,7 @@
 //! `sordini store skip`: turns a lost chunk into a gap.
 
 use super::job::Session;
+use super::moving::local_starts;
 use super::survey;
 use crate::cli::BrokerArg;
 use crate::confirm::Confirm;
@@ -31,7 +32,7 @@ pub struct SkipArgs {
     /// Any offset of the chunk
     #[arg(long)]
     offset: u64,
-    /// Skip and delete the chunk although the controller does not know it to be lost
+    /// Skip and delete the chunk although it is not known to be lost, or its leader has the records
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -56,6 +57,9 @@ pub fn run(args: &SkipArgs) -> Result<()> {
     let mut findings = survey.statuses.iter().flat_map(|status| &status.findings);
     let is_lost =
         findings.any(|one| one.kind == FindingKind::LostChunk && one.detail.contains(&key));
+    let ranges = std::slice::from_ref(&range);
+    let starts = session.cluster.with_retries(session.timeout, |c| local_starts(c, ranges))?;
+    let is_local = starts.values().any(|start| *start <= range.from);
     let what =
         format!("offsets {} to {} of {}-{partition}", range.from, range.to - 1, visible(topic));
     let time =
@@ -69,6 +73,11 @@ pub fn run(args: &SkipArgs) -> Result<()> {
                        "start_offset": range.from, "end_offset": range.to, "bytes": range.bytes,
                        "max_timestamp": range.max_timestamp });
     let mut execute = || -> Result<bool> {
+        ensure!(
+            !is_local || args.force,
+            "the leader still has these records, and uploads them again if their chunk is lost, so \
+             nothing was changed. If it does not, its log says why"
+        );
         ensure!(
             is_lost || args.force,
             "the controller has not found this chunk missing or corrupt, so nothing was changed. \

@@ -7,7 +7,7 @@ use crate::output::{json_text, print, table, visible};
 use anyhow::{Result, bail};
 use clap::Args;
 use serde_json::{Value, json};
-use sordini_core::base::store_status::{Finding, StoreState};
+use sordini_core::base::store_status::{Finding, StoreState, StoreStatus};
 use std::collections::BTreeMap;
 
 /// For the help text.
@@ -66,6 +66,7 @@ fn as_json(survey: &StoreSurvey, issues: &Issues) -> Value {
         "controller": controller.map(|status| status.node),
         "claim": controller.map(|status| status.claim),
         "detects_copies": controller.map(|status| status.detects_copies),
+        "has_recovery_point": controller.map(has_point),
         "recovery_point_age_ms": controller.and_then(|status| status.point_age_ms),
         "left_over_objects": controller.and_then(|status| status.left_over),
         "findings": findings.collect::<Vec<_>>(),
@@ -73,6 +74,10 @@ fn as_json(survey: &StoreSurvey, issues: &Issues) -> Value {
         "problems": issues.problems,
         "warnings": issues.warnings,
     })
+}
+
+fn has_point(status: &StoreStatus) -> bool {
+    status.has_point && status.state != StoreState::Empty
 }
 
 fn omitted(survey: &StoreSurvey) -> u64 {
@@ -88,6 +93,7 @@ fn text(survey: &StoreSurvey, issues: &Issues) -> String {
         Some(status) if status.state == StoreState::Disabled => {}
         Some(status) => {
             lines.push(match status.point_age_ms {
+                Some(_) if !has_point(status) => "there is no current recovery point".into(),
                 Some(ms) => format!("a restore would lose the last {} s", ms / 1000),
                 None => "no recovery points are taken".into(),
             });

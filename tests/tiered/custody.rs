@@ -30,6 +30,23 @@ fn upload_singly(shell: &Shell, numbers: Range<u64>) {
     }
 }
 
+/// Offsets 0 to 19 are only in the store, and three later segments are on the disk too.
+fn upload_and_keep(shell: &Shell) {
+    shell.ok(CREATE);
+    shell.fed(PRODUCE, &records(0..20));
+    await_offload(|words| shell.ok(words));
+    shell.ok("topic alter history --unset local.retention.ms");
+    shell.fed(PRODUCE, &records(20..450));
+    until("the segments are uploaded", || {
+        partition(&shell.ok(DESCRIBE))["last_tiered_offset"].as_i64() >= Some(300)
+    });
+}
+
+fn offload_all(shell: &Shell) {
+    shell.ok("topic alter history --set local.retention.ms=1");
+    await_offload(|words| shell.ok(words));
+}
+
 fn status(run: impl Fn(&str) -> String) -> Value {
     serde_json::from_str(&run("store status --json")).expect("JSON")
 }
@@ -111,6 +128,7 @@ fn a_secured_cluster_moves_to_an_emptied_store_with_a_node_down() {
 
     let ok = |words: &str| cluster.ok(1, words, "");
     await_states(ok, &["empty", "empty", "down"]);
+    assert!(!ok("store status").contains("a restore would lose"));
     until("the partition has a leader", || {
         text(&cluster.run(1, "store move --yes", "").stderr).contains("20 offsets would be lost")
     });
@@ -248,6 +266,48 @@ fn a_lost_chunk_fails_the_check_until_it_is_skipped() {
     shell.ok("store skip history --offset 1 --yes");
     assert_eq!(shell.ok(CONSUME), "0\n2\n");
     shell.ok("cluster check --wait 60");
+}
+
+#[test]
+fn a_skipped_chunk_is_uploaded_again_before_its_records_leave_the_disk() {
+    let dir = scratch();
+    let shell = start(&dir.path().join("data"), &url(&dir.path().join("store")), &[]);
+    upload_and_keep(&shell);
+    assert_fails(shell.run("store skip history --offset 150 --yes", ""), "the leader still has");
+    shell.ok("store skip history --offset 150 --yes --force");
+    offload_all(&shell);
+    assert_eq!(shell.ok(CONSUME), lines(0..450));
+}
+
+#[test]
+fn a_move_keeps_all_intact_chunks_and_a_cleanup_waits_while_one_is_lost() {
+    let dir = scratch();
+    let [data, store] = ["data", "store"].map(|name| dir.path().join(name));
+    let shell = start(&data, &url(&store), &[]);
+    upload_and_keep(&shell);
+    until("a recovery point", || status(|words| shell.ok(words))["has_recovery_point"] == true);
+    shell.broker.stop();
+    let chunks = files(&store.join("topics"));
+    let local =
+        chunks.iter().find(|chunk| chunk.to_string_lossy().contains("/00000000000000000020-"));
+    fs::remove_file(local.expect("the first chunk that is on the disk too")).expect("removed");
+    fs::remove_dir_all(store.join("owner")).expect("removed");
+
+    let shell = start(&data, &url(&store), &[]);
+    await_states(|words| shell.ok(words), &["unclaimed"]);
+    shell.ok("store move --yes");
+    // The next chunk is still listed, so a leader whose disk begins later would lose nothing more.
+    assert!(partition(&shell.ok(DESCRIBE))["last_tiered_offset"].as_i64() >= Some(300));
+    let listed = shell.ok("store skip history --offset 200 --force --dry-run --json");
+    let listed: Value = serde_json::from_str(&listed).expect("JSON");
+    assert!(chunks.contains(&store.join(listed["key"].as_str().expect("a key"))), "{listed}");
+    offload_all(&shell);
+    assert_eq!(shell.ok(CONSUME), lines(0..450));
+
+    fs::remove_file(&chunks[0]).expect("removed");
+    until("the loss is reported", || shell.ok("store status").contains("lacks offsets 0 to"));
+    assert_fails(shell.run("store clean --yes", ""), "may have their only copy");
+    assert!(shell.ok("store clean --yes --force").contains("deleted"));
 }
 
 #[test]

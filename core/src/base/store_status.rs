@@ -145,6 +145,8 @@ pub struct StoreStatus {
     pub findings: Vec<Finding>,
     /// How many more there are.
     pub omitted: u64,
+    /// Whether the cluster has taken a recovery point under its claim.
+    pub has_point: bool,
 }
 
 impl StoreStatus {

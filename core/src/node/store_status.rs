@@ -23,6 +23,7 @@ impl Node {
             claim: replicas.metadata.store_owner().unwrap_or_default().number,
             detects_copies: replicas.metadata.feature_level() >= FeatureLevel::CUSTODY,
             point_age_ms: tiering.cuts.age_ms(replicas, now),
+            has_point: !replicas.metadata.kept_cuts().cuts.is_empty(),
             point_interval_ms: self.local.config.remote.cut_interval_ms,
             left_over: tiering.left_over().filter(|_| replicas.is_controller()),
             ..StoreStatus::default()

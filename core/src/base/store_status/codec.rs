@@ -153,7 +153,7 @@ structs! {
     ChunkRange { topic, partition, from, to, bytes, max_timestamp }
     StoreStatus {
         node, is_controller, state, detail, claim, detects_copies, has_tiered_topics, point_age_ms,
-        point_interval_ms, left_over, findings, omitted
+        point_interval_ms, left_over, findings, omitted, has_point
     }
 }
 

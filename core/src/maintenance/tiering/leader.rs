@@ -66,6 +66,9 @@ impl Tiering {
             && self.owns_store(replicas, cx.now())
         {
             self.merges.note(replicas, &self.uploads, log, is_periodic);
+            if is_periodic {
+                self.fill_gaps(replicas, log);
+            }
             self.offload(replicas, cx, log, is_periodic, out);
         }
     }

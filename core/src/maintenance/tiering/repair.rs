@@ -1,10 +1,11 @@
-//! A leader's part in repairs: it uploads a lost chunk again while it has the records, and reads
-//! the footer of each chunk once more before it lets them go.
+//! A leader's part in repairs: it uploads a lost chunk or a gap again while it has the records, and
+//! reads the footer of each chunk once more before it lets them go.
 
 use super::scrub::{Check, Finding, Object, Part};
 use super::{Tiering, Warning};
 use crate::context::Context;
 use crate::metadata::FeatureLevel;
+use crate::metadata::remote::Chunk;
 use crate::peers::frame::{CutBody, CutMessage};
 use crate::replicas::Replicas;
 use crate::replicas::remote::Purpose;
@@ -59,6 +60,13 @@ impl Tiering {
         }
     }
 
+    /// Has the gaps uploaded whose records the log still has.
+    pub(super) fn fill_gaps(&mut self, replicas: &Replicas, log: LogId) {
+        for gap in local_gaps(replicas, log) {
+            self.uploads.repair(replicas, log, gap);
+        }
+    }
+
     /// How far the local start of a log may move now, on its way to `wanted`.
     pub(super) fn recheck(
         &mut self,
@@ -68,6 +76,12 @@ impl Tiering {
         wanted: Offset,
         is_periodic: bool,
     ) -> Option<Offset> {
+        // The disks have the only copy of these records.
+        let gap = local_gaps(replicas, log).find(|gap| self.uploads.can_repair(replicas, log, gap));
+        let wanted = match gap.filter(|gap| gap.name.base < wanted) {
+            Some(gap) => last_segment_end(replicas, log, gap.name.base)?,
+            None => wanted,
+        };
         let (own, partition) = (&mut self.rechecks, replicas.partition(log));
         let (place, start) = (partition.place(), partition.start());
         let found = own.found.get(&log).map_or(start, |found| start.max(*found));
@@ -92,8 +106,7 @@ impl Tiering {
                 own.waiting.insert(log);
             }
         }
-        let ends = replicas.storage().segments(log).iter().map(|segment| segment.next);
-        ends.filter(|end| start < *end && *end <= found.min(wanted)).max()
+        last_segment_end(replicas, log, found.min(wanted))
     }
 
     /// The read of a footer has completed.
@@ -131,6 +144,21 @@ impl Tiering {
         let count = if own.reading.is_empty() { usize::MAX } else { 1 };
         replicas.tiered_changes.extend(std::iter::from_fn(|| own.waiting.pop_first()).take(count));
     }
+}
+
+/// The gaps that end after a log's local start.
+fn local_gaps(replicas: &Replicas, log: LogId) -> impl Iterator<Item = &Chunk> {
+    let partition = replicas.partition(log);
+    let manifest = replicas.metadata.manifest(partition.place());
+    let chunks = manifest.map_or(&[][..], |manifest| manifest.chunks_from(partition.start()));
+    chunks.iter().filter(|chunk| chunk.is_gap())
+}
+
+/// The last end of a segment after the local start, up to `limit`.
+fn last_segment_end(replicas: &Replicas, log: LogId, limit: Offset) -> Option<Offset> {
+    let start = replicas.partition(log).start();
+    let ends = replicas.storage().segments(log).iter().map(|segment| segment.next);
+    ends.filter(|end| start < *end && *end <= limit).max()
 }
 
 impl Rechecks {

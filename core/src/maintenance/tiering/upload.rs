@@ -113,23 +113,28 @@ impl Uploads {
             || update.is_some_and(|update| matches!(update.change, Change::Replace { .. }))
     }
 
-    /// Asks for a lost chunk to be uploaded again, as far as the log has its records. False if it
-    /// has none, or cannot read them.
+    /// Asks for a lost chunk or a gap to be uploaded again, as far as the log has its records.
+    /// False if that is impossible.
     pub fn repair(&mut self, replicas: &Replicas, log: LogId, chunk: &Chunk) -> bool {
+        let is_possible = self.can_repair(replicas, log, chunk);
+        if is_possible {
+            self.repairs.entry(log).or_default().insert(chunk.name);
+        }
+        is_possible
+    }
+
+    /// Whether the log has records of a chunk, and can read them.
+    pub fn can_repair(&self, replicas: &Replicas, log: LogId, chunk: &Chunk) -> bool {
         let partition = replicas.partition(log);
         let base = chunk.name.base.max(partition.start());
         let is_lost = matches!(
             partition.transactions.aborted.missing(base.min(chunk.next), chunk.next),
             Some(Missing::Lost { .. })
         );
-        let is_possible = base < chunk.next
+        base < chunk.next
             && !is_lost
             && !replicas.storage().faulty(log).touches(base, chunk.next)
-            && self.misaligned.get(&log) != Some(&chunk.name);
-        if is_possible {
-            self.repairs.entry(log).or_default().insert(chunk.name);
-        }
-        is_possible
+            && self.misaligned.get(&log) != Some(&chunk.name)
     }
 
     /// The result of a log's upload, while the manifest may still accept it.
@@ -326,7 +331,7 @@ fn begin(
     let partition = replicas.partitions.get(&log).filter(|partition| partition.has_claimed())?;
     let manifest = replicas.metadata.manifest(partition.place())?;
     let old = match lost {
-        Some(name) => Some(*manifest.object(name)?),
+        Some(name) => Some(*manifest.chunks_from(name.base).first().filter(|c| c.name == name)?),
         None => None,
     };
     let base = old.map_or(manifest.end, |old| old.name.base.max(partition.start()));
@@ -355,7 +360,8 @@ fn begin(
         writers: manifest.markers.iter().map(|m| (m.producer_id, m.producer_epoch)).collect(),
     };
     reading.reader.skip_to(base);
-    let bytes = old.map_or(extent.bytes, |old| old.bytes).min(cx.local.limits.chunk_bytes_max);
+    let bytes = old.filter(|old| !old.is_gap()).map_or(extent.bytes, |old| old.bytes);
+    let bytes = bytes.min(cx.local.limits.chunk_bytes_max);
     (base < until).then(|| (Stage::Ready(Box::new(reading)), bytes))
 }
 

@@ -1,7 +1,7 @@
 //! The chunks that have left a manifest and whose names do not tell what becomes of them, and the
 //! records with which the controller moves the cluster to another store.
 
-use super::{Change, ChunkName, KeptCuts, Manifest, Owner, Update, put_owner};
+use super::{Change, Chunk, ChunkName, KeptCuts, Manifest, Owner, Update, put_owner};
 use crate::metadata::records::Reader;
 use crate::metadata::{FeatureLevel, Metadata, PartitionId, RecordError, TopicId};
 use bytes::{BufMut, BytesMut};
@@ -39,21 +39,24 @@ pub enum CustodyChange {
 }
 
 impl Manifest {
-    /// What the leader has is uploaded again, and the rest becomes a gap or a later start.
+    /// The chunks become gaps, which the leader fills as far as it has the records, or a later start.
+    ///
+    /// The end goes back only if no chunk remains. A later leader's disk may begin after `resume`,
+    /// and a local start beyond the end deletes all chunks.
     fn lose(&mut self, from: Offset, to: Offset, resume: Offset) {
         let from = from.max(self.start);
-        if resume < to {
+        let is_lost = |chunk: &Chunk| from < chunk.next && chunk.next <= to;
+        if resume < to && self.objects().all(is_lost) {
             self.truncate(from.max(resume));
         }
-        let to = to.min(self.end);
-        let end = self.chunks.partition_point(|chunk| chunk.next <= to);
-        if from == self.start && from < to {
-            self.start = to;
-            self.epochs.trim(to.0 - 1);
-            self.chunks.drain(..end);
-        } else {
-            let lost = self.chunks[..end].iter_mut().rev().take_while(|chunk| chunk.next > from);
-            lost.for_each(|chunk| *chunk = chunk.gap());
+        for chunk in self.chunks.iter_mut().filter(|chunk| is_lost(chunk)) {
+            *chunk = chunk.gap();
+        }
+        let start = to.min(resume).min(self.end);
+        if from == self.start && from < start {
+            self.start = start;
+            self.epochs.trim(start.0 - 1);
+            self.chunks.drain(..self.chunks.partition_point(|chunk| chunk.next <= start));
         }
     }
 }
@@ -304,8 +307,10 @@ mod tests {
             ([0, 40, 40], [40, 40], &[]),
             ([0, 20, 40], [20, 40], &[]),
             ([10, 30, 40], [0, 40], &[10, 20]),
-            ([10, 30, 20], [0, 20], &[10]),
-            ([20, 30, 10], [0, 20], &[]),
+            ([10, 30, 20], [0, 40], &[10, 20]),
+            ([20, 40, 10], [0, 40], &[20, 30]),
+            ([0, 20, 15], [15, 40], &[10]),
+            ([0, 20, 0], [0, 40], &[0, 10]),
         ] {
             let (mut metadata, [from, to, resume]) = (at_level_4(4).0, lost.map(Offset));
             let lose = CustodyChange::Lost { place: PLACE, from, to, resume };

@@ -117,13 +117,9 @@ impl Move {
             local_starts.into_iter().map(|(topic, index, start)| ((topic, index), start)).collect();
         for (place, range) in std::mem::take(&mut self.missing).into_iter().rev() {
             let Some(manifest) = metadata.manifest(place) else { continue };
-            let first = self.present.range((place, ChunkName::default())..).next();
-            let resume = match starts.get(&(range.topic, range.partition)) {
-                Some(start) => Offset(*start),
-                // Its leader would drop these chunks too if its disk began after their end.
-                None if first.is_some_and(|(of, _)| *of == place) => manifest.end,
-                None => manifest.start,
-            };
+            // A leader that returns may have all of them.
+            let start = starts.get(&(range.topic, range.partition));
+            let resume = start.map_or(manifest.start, |start| Offset(*start));
             let (from, to) = (Offset(range.from), Offset(range.to));
             self.losses.push(CustodyChange::Lost { place, from, to, resume });
         }
