@@ -90,7 +90,7 @@ fn stored_settings_that_are_refused_now_are_reported_and_block_no_change() {
     (0..3).for_each(|_| rig.wait(1000));
     assert_eq!(rig.warnings.len(), old.len(), "{:?}", rig.warnings);
     for ((key, _), warning) in old.iter().zip(&rig.warnings) {
-        assert!(warning.contains(key) && warning.contains("--delete-config"), "{warning}");
+        assert!(warning.contains(key) && warning.contains("--unset"), "{warning}");
     }
     let mut is_accepted = |key: &str, value: &str| {
         set.insert(key.into(), value.into());
