@@ -301,6 +301,14 @@ fn a_move_keeps_all_intact_chunks_and_a_cleanup_waits_while_one_is_lost() {
     let listed = shell.ok("store skip history --offset 200 --force --dry-run --json");
     let listed: Value = serde_json::from_str(&listed).expect("JSON");
     assert!(chunks.contains(&store.join(listed["key"].as_str().expect("a key"))), "{listed}");
+    until("a new recovery point", || status(|words| shell.ok(words))["has_recovery_point"] == true);
+    until("the newest one has no gap", || {
+        let copy = scratch();
+        let to = copy.path().join("data");
+        let restore = format!("restore {} --data {} --read-only", url(&store), to.display());
+        let out = sordini(restore.split(' '), "");
+        out.status.success() && !text(&[out.stdout, out.stderr].concat()).contains("gaps")
+    });
     offload_all(&shell);
     assert_eq!(shell.ok(CONSUME), lines(0..450));
 

@@ -343,8 +343,9 @@ impl Schedule {
         self.due = at.after_ms(cx.local.config.remote.cut_interval_ms).max(retry_at(cx));
         self.number += 1;
         self.assess_losses(metadata);
+        let has_gap = self.catalog.newest(metadata).is_some_and(has_local_gap);
         // Most causes end within seconds.
-        if lacks_more || self.intact_ms.is_some() {
+        if lacks_more || has_gap || self.intact_ms.is_some() {
             self.due = retry_at(cx);
         }
     }
@@ -379,6 +380,14 @@ fn earlier<'a>(catalog: &'a Catalog, scrub: &'a Scrub, attempt: &Attempt) -> Ear
         Some(Base { index: catalog.get(header.id)?, taken_ms: header.taken_ms })
     };
     Earlier { base: attempt.base.and_then(base), losses: &scrub.losses }
+}
+
+/// Whether a cut has a gap that a leader is about to fill from its disk.
+fn has_local_gap(index: &Index) -> bool {
+    index
+        .values()
+        .filter(|entry| entry.stale.is_none())
+        .any(|entry| entry.manifest.chunks_from(entry.position.start).iter().any(Chunk::is_gap))
 }
 
 /// The earliest time for the next attempt.
