@@ -170,6 +170,10 @@ fn users_and_guests_see_and_do_only_what_they_may() {
     assert_eq!(committed(), "1");
     let acls = admin.get("acls?filter=BOB");
     assert_eq!(column(&acls["acls"], "name"), json!(["orders", "billing"]));
+
+    nodes.ok("group reset bonus --to 4 --topic salaries --execute", "");
+    nodes.ok("acl add alice describe --group bonus", "");
+    alice.when("group?name=bonus", |body| body["lag"]["unknown"] == 1);
 }
 
 #[test]

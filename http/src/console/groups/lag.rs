@@ -75,7 +75,9 @@ impl Group {
         let selected = all.iter().filter(|id| topic.is_none_or(|name| *id.0 == *name));
         // Unknown offsets or members may hide further topics.
         let hides_members = self.members.is_none() && &*self.listed.group_state != "Empty";
-        let is_partial = self.committed.is_none() || hides_members && topic.is_none();
+        // Without any partition, ACLs have probably hidden its topics.
+        let hides_topics = hides_members || all.is_empty();
+        let is_partial = self.committed.is_none() || hides_topics && topic.is_none();
         selected.map(|id| self.lag_in(bounds, id)).chain(is_partial.then_some(None)).collect()
     }
 
