@@ -10,6 +10,7 @@ use crate::failure::Failure;
 use sordini_btree::BTreeMap;
 use sordini_core::audit::Outcome;
 use sordini_core::metadata::is_internal;
+use sordini_core::metadata::settings::WANTED_REPLICAS;
 use sordini_core::metadata::{MetadataRecord, ResourceKind};
 use sordini_core::node::Node;
 use sordini_log::{LogId, Offset};
@@ -107,6 +108,8 @@ fn changes(node: &Node) -> Vec<(Offset, Change)> {
         let (kind, name, word) = match record {
             MetadataRecord::TopicCreated { name, .. } => ("topic", name.clone(), "created"),
             MetadataRecord::TopicDeleted { topic } => ("topic", name_of(*topic)?, "deleted"),
+            // The controller also sets this one, in an unclean election.
+            MetadataRecord::ConfigSet { key, .. } if key == WANTED_REPLICAS => return None,
             MetadataRecord::ConfigSet { resource, .. } if resource.kind == ResourceKind::Topic => {
                 ("topic", resource.name.clone(), "set")
             }
