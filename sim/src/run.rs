@@ -113,6 +113,7 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
     world.check_availability()?;
     let fork = world.fork_for_tool();
     world.heal();
+    world.remedy_store()?;
     let within = world.scenario.checks.converged_within;
     if world.scenario.is_drawn && world.scenario.cluster && world.ledger.tally.acked == 0 {
         world.await_first_acknowledgement(within)?;

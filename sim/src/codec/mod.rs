@@ -17,6 +17,9 @@ use std::sync::LazyLock;
 /// Every response of the protocol, ready to be read.
 static CODEC: LazyLock<Codec> = LazyLock::new(|| Codec { programs: table::programs() });
 
+/// The API key and the tag of Sordini's replies to `sordini store`.
+const STORE_REPLY: (Option<i16>, u32) = (Some(57), 21_332);
+
 /// Programs by API key and version.
 struct Codec {
     programs: BTreeMap<(i16, i16), Program>,
@@ -170,7 +173,8 @@ impl<'a> Cursor<'a> {
             let end = self.at + len;
             match known.iter().find(|(known, _)| *known == tag) {
                 Some((_, steps)) => self.steps(steps)?,
-                None if self.key.is_some() => {
+                // Only an UpdateFeatures request with a command about the store gets this tag.
+                None if self.key.is_some() && (self.key, tag) != STORE_REPLY => {
                     return self.wrong(format!("tag {tag} is unknown here"));
                 }
                 None => drop(self.take(len)?),

@@ -18,7 +18,7 @@ pub const ROW: Row = Row {
         ("what", "\"chunk\"", "chunk, tail, point, claim, heartbeat or everything"),
         ("which", "\"one\"", "one, oldest, newest or all"),
         ("how", "\"gone\"", "gone, empty or corrupt"),
-        ("then", "\"stays\"", "stays, or put_back: the operator restores the objects at its end"),
+        ("then", "\"stays\"", "stays, put_back (at its end) or remedied (by `sordini store`)"),
     ],
     make,
     draw,
@@ -28,17 +28,19 @@ pub const ROW: Row = Row {
 struct StoreLoses {
     damage: Damage,
     is_put_back: bool,
+    is_remedied: bool,
 }
 
 fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     let what = Kind::ALL[params.choice("what", &Kind::ALL.map(|(name, _)| name))?.unwrap_or(0)].1;
     let damage = Damage::read(params, what)?;
-    let is_put_back = params.choice("then", &["stays", "put_back"])? == Some(1);
-    Ok(Arc::new(StoreLoses { damage, is_put_back }))
+    let then = params.choice("then", &["stays", "put_back", "remedied"])?;
+    Ok(Arc::new(StoreLoses { damage, is_put_back: then == Some(1), is_remedied: then == Some(2) }))
 }
 
 fn draw(chance: &mut Chance) -> String {
-    let (what, then) = (chance.pick(&Kind::ALL).0, *chance.pick(&["stays", "put_back"]));
+    let what = if chance.odds(1, 3) { "chunk" } else { chance.pick(&Kind::ALL).0 };
+    let then = *chance.pick(&["put_back", "remedied", "remedied"]);
     format!("what = \"{what}\"\n{}then = \"{then}\"\n", Damage::draw(chance))
 }
 
@@ -47,6 +49,7 @@ impl Fault for StoreLoses {
         let keys = world.store.damage(self.damage, &mut hit.chance);
         let has_hit = !keys.is_empty();
         world.note_losses(&keys);
+        world.store.is_remedied |= self.is_remedied;
         if self.is_put_back {
             world.store.to_put_back.insert(hit.n, keys);
         }

@@ -7,6 +7,7 @@ use crate::heap::Nanos;
 use crate::scenario::{BadInput, Params};
 use crate::store::Bucket;
 use crate::world::{Death, World};
+use sordini_core::metadata::FeatureLevel;
 use sordini_core::metadata::remote::Owner;
 use std::sync::Arc;
 
@@ -43,8 +44,10 @@ impl Fault for Finds {
         let own = world.nodes[hit.node as usize].shard.node().metadata().store_owner();
         let Some(own) = own.filter(|own| own.number > 0) else { return false };
         let is_wrong = world.store.wrong.contains_key(&hit.node) || world.is_keyless(hit.node);
-        // A single node on a copy has simply moved.
-        let has_moved = *self == Finds::Copy && !world.scenario.cluster;
+        // A majority on copies has simply moved, and below level 4 nobody can tell a copy.
+        let level = world.nodes[hit.node as usize].shard.node().metadata().feature_level();
+        let is_minority = world.scenario.cluster && world.store.copies.is_empty();
+        let has_moved = *self == Finds::Copy && (!is_minority || level < FeatureLevel::CUSTODY);
         if is_wrong || has_moved || !world.down(hit.node, Death::Kill) {
             return false;
         }

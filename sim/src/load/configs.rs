@@ -273,6 +273,8 @@ impl Load for Configs {
                 || ["cleanup.policy", "retention.bytes", "retention.ms"]
                     .iter()
                     .any(|key| act.touches(key)));
+        // A controller without tiered storage accepts no settings of a tiered topic.
+        let is_keyless = ctx.ledger.causes.was_any_keyless(asked.at);
         let configs = &mut ctx.ledger.configs;
         let outcome = match code {
             Some(0) => {
@@ -281,7 +283,7 @@ impl Load for Configs {
                 Outcome::Success
             }
             // A lag beyond the other one.
-            Some(40) if conflicts || act.touches(".compaction.lag.ms") => {
+            Some(40) if conflicts || is_keyless || act.touches(".compaction.lag.ms") => {
                 let refused = |(key, n): &(_, u64)| configs.refused((topic, *key), *n);
                 sent.iter().for_each(refused);
                 Outcome::Refused(40)

@@ -44,6 +44,8 @@ pub struct RestoreFaults {
     pub old_cluster: OldCluster,
     /// How far the tool's clock is ahead, ms.
     pub ahead_ms: i64,
+    /// Whether the operator runs `sordini store clean` on the result of a take-over.
+    pub cleans: bool,
 }
 
 impl RestoreFaults {
@@ -66,6 +68,7 @@ impl RestoreFaults {
             age: table.time("age")?.unwrap_or(0),
             old_cluster: OLD_CLUSTER[old_cluster.unwrap_or(0)].1,
             ahead_ms: if table.flag("behind")? == Some(true) { -wrong_ms } else { wrong_ms },
+            cleans: table.flag("clean")?.unwrap_or(false),
         };
         if faults.age > 0 && tool == Some(Tool::Bucket) {
             return Err(table.bad_at("age", "it needs tool = \"backup_data\" or \"restore\""));

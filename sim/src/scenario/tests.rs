@@ -94,9 +94,6 @@ fn clusters_draw_every_load_fault_and_replication_factor() {
     assert!((1000..2000).contains(&drawn.len()), "plain seeds draw both topologies");
     let loads = crate::load::LOADS.iter().map(|row| row.name);
     for name in loads.chain(crate::fault::FAULTS.iter().map(|row| row.name)) {
-        if ["store_foreign", "store_lies", "store_loses", "store_narrow"].contains(&name) {
-            continue; // only scenario files have these
-        }
         let line = format!("kind = \"{name}\"");
         assert!(drawn.iter().any(|scenario| scenario.text.contains(&line)), "{name}");
     }

@@ -6,6 +6,8 @@ use super::draw::{own, write_fault};
 use super::shape::Shape;
 use crate::chance::{Chance, Entity, Purpose};
 use crate::load::LOADS;
+use crate::store::objects::Kind;
+use crate::world::store::Damage;
 use std::fmt::Write;
 
 /// The load and the faults that are drawn here, and not with the others.
@@ -22,13 +24,13 @@ pub(super) const DRAWN_HERE: &[&str] = &[
 pub(super) const MARKS: &[&str] =
     &["ChunkDeleted", "ChunkUploaded", "CutTaken", "SegmentsOffloaded"];
 
-/// Seeds with this bit are tiered, unless they have a focus; a quarter of the others are.
+/// Seeds with this bit are tiered, unless they have a focus; over a quarter of the others are.
 const ALWAYS_TIERED: u64 = 1 << 59;
 
 pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
     let chance = &mut Chance::of(seed, Entity::World, Purpose::Tiering);
     if !chance.odds(1, 4) && seed & ALWAYS_TIERED == 0 {
-        return;
+        return salvage(chance, out, shape);
     }
     // A long run would have thousands of the smallest chunks.
     let scale = if shape.is_small { 1 } else { 20 };
@@ -59,7 +61,7 @@ pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
         }
     }
     faults(chance, out, shape);
-    cuts(chance, out, shape);
+    let has_points = cuts(chance, out, shape);
     // Leaders change while their uploads are in flight.
     if shape.allows("depose") && chance.odds(1, 3) {
         let slow = "how = \"slow\"\npercent = 30\nall = true\n";
@@ -73,9 +75,14 @@ pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
             "on = \"ChunkUploaded\"\n",
         );
     }
+    lasting_faults(chance, out, shape);
+    if !shape.is_destructive {
+        restore(chance, out, has_points);
+    }
 }
 
-fn cuts(chance: &mut Chance, out: &mut String, shape: &Shape) {
+/// Returns whether the run takes any.
+fn cuts(chance: &mut Chance, out: &mut String, shape: &Shape) -> bool {
     let interval_ms = chance.pick(&[100, 300, 1000]) * if shape.is_small { 1 } else { 5 };
     let kept = *chance.pick(&[0, 1, 1, 2, 2, 2, 2, 3]);
     let broker = format!(
@@ -83,8 +90,93 @@ fn cuts(chance: &mut Chance, out: &mut String, shape: &Shape) {
          \"remote.log.recovery.points\" = {kept}\n"
     );
     *out = out.replacen("[broker]\n", &broker, 1);
-    if kept > 0 && !shape.is_destructive && !out.contains("\ntool = ") && chance.odds(2, 3) {
-        *out = out.replacen('\n', "\ntool = \"bucket\"\n", 1);
+    kept > 0
+}
+
+/// Most runs end with a restore from the store or a take-over, and most of those with a fault.
+fn restore(chance: &mut Chance, out: &mut String, has_points: bool) {
+    if has_points && !out.contains("\ntool = ") {
+        let tool = *chance.pick(&["bucket", "bucket", "bucket", "restore", "restore"]);
+        *out = out.replacen('\n', &format!("\ntool = \"{tool}\"\n"), 1);
+    }
+    let has = |tool: &str| out.contains(&format!("\ntool = \"{tool}\""));
+    let is_bucket = has("bucket");
+    if !is_bucket && !has("restore") && !has("backup_data") {
+        return;
+    }
+    *out += "[restore]\n";
+    if !is_bucket && chance.odds(5, 6) {
+        let age = chance.pick(&["0s", "500ms", "1s", "1s", "2s"]);
+        let _ = writeln!(out, "access = \"take_over\"\nage = \"{age}\"");
+    }
+    // A restore has the most to decide when a point lacks its newest records.
+    if chance.odds(2, 5) {
+        let what = if is_bucket { "tail" } else { *chance.pick(&["tail", "chunk"]) };
+        let _ = writeln!(out, "loses = \"{what}\"\nwhich = \"all\"");
+    } else if chance.odds(2, 3) {
+        let _ = write!(out, "loses = \"{}\"\n{}", chance.pick(&Kind::ALL).0, Damage::draw(chance));
+    }
+    let old_cluster = chance.pick(&["gone", "gone", "gone", "runs", "returns", "returns_later"]);
+    let clock = chance.pick(&["0s", "0s", "10m", "200h"]);
+    let [behind, lies, clean] = [2, 5, 3].map(|one_in| chance.odds(1, one_in));
+    let _ = writeln!(
+        out,
+        "old_cluster = \"{old_cluster}\"\nclock = \"{clock}\"\nbehind = {behind}\nlies = {lies}\n\
+         clean = {clean}"
+    );
+}
+
+/// Some cheap runs are tiered only so that they end with a damaged store. Few of the others have
+/// both chunks and a tail in one partition, or a recovery point that is later than their copy.
+fn salvage(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    let is_cheap = shape.is_small && !shape.is_cluster();
+    if !is_cheap || shape.is_destructive || out.contains("\ntool = ") || !chance.odds(1, 2) {
+        return;
+    }
+    let (tool, faults) = *chance.pick(&[
+        ("bucket", "loses = \"tail\"\nwhich = \"all\"\n"),
+        ("restore", "loses = \"chunk\"\naccess = \"take_over\"\nage = \"1s\"\n"),
+    ]);
+    let broker = "[broker]\n\"remote.log.recovery.point.interval.ms\" = 300\n";
+    *out =
+        out.replacen('\n', &format!("\ntool = \"{tool}\"\n"), 1).replacen("[broker]\n", broker, 1);
+    let _ = write!(
+        out,
+        "[[load]]\nkind = \"tiering\"\nrate = \"20/s\"\nsegment = 1024\nbackoff = \"20ms\"\n\
+         [[load]]\nkind = \"produce\"\nrate = \"30/s\"\nbackoff = \"20ms\"\n[restore]\n{faults}"
+    );
+}
+
+/// Losses, false successes, narrow links, foreign keys, and nodes with other settings.
+fn lasting_faults(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    for (kind, one_in) in [
+        ("store_loses", 3),
+        ("store_loses", 6),
+        ("store_lies", 4),
+        ("store_narrow", 6),
+        ("store_foreign", 6),
+    ] {
+        if chance.odds(1, one_in) {
+            let mut own = own(chance, kind);
+            if chance.odds(1, 4) {
+                let _ = writeln!(own, "on = \"{}\"", chance.pick(MARKS));
+            }
+            let mend = *chance.pick(&["20ms..500ms", "500ms..3s"]);
+            write_fault(out, kind, 1 + chance.below(2), (500, shape.span_s), mend, &own);
+        }
+    }
+    if chance.odds(1, 6) {
+        *out +=
+            "[[fault]]\nkind = \"store_lies\"\nhow = \"create\"\nwhen = \"0ms\"\nmend = \"100s\"\n";
+    }
+    // With fewer voters, the node on the copy could be the majority.
+    let may_shrink =
+        ["operator", "unclean"].iter().any(|load| out.contains(&format!("\"{load}\"")));
+    for finds in ["copy", "nothing"] {
+        if chance.odds(1, 8) && (finds != "copy" || shape.is_cluster() && !may_shrink) {
+            let own = format!("finds = \"{finds}\"\n");
+            write_fault(out, "store_wrong", 1, (500, shape.span_s), "500ms..2s", &own);
+        }
     }
 }
 

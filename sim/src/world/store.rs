@@ -6,6 +6,7 @@ mod errors;
 mod lies;
 mod link;
 mod losses;
+mod remedies;
 
 pub(super) use deletions::TieredLog;
 pub(super) use errors::{READS, Read};
@@ -92,8 +93,10 @@ pub struct Store {
     pub(super) owner: u64,
     /// The keys that the cluster's manifests have ever listed.
     pub(super) ever_listed: BTreeSet<String>,
-    /// Whether the other objects of its predecessors must stay.
-    pub(super) keeps_left_overs: bool,
+    /// Whether the operator deals with the losses that outlast the faults.
+    pub is_remedied: bool,
+    /// Whether the operator has asked for the other objects of earlier claims to be deleted.
+    is_cleaned: bool,
     pub(super) logs: BTreeMap<PartitionId, TieredLog>,
     /// Until when requests may fail or wait because of a fault.
     pub(super) troubled_until: Option<Nanos>,
@@ -141,7 +144,8 @@ impl Store {
             foreign: FOREIGN.into_iter().map(String::from).collect(),
             owner: 0,
             ever_listed,
-            keeps_left_overs: true,
+            is_remedied: false,
+            is_cleaned: false,
             logs,
             troubled_until: None,
             listed,

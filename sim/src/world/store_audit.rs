@@ -144,7 +144,7 @@ impl World {
     }
 
     /// Whether a chunk stays because its log has lost those records.
-    fn is_spared(&self, key: &str) -> bool {
+    pub(super) fn is_spared(&self, key: &str) -> bool {
         let mut all = self.nodes.iter().map(|node| node.shard.node().metadata());
         ChunkName::parse(key).is_some_and(|(place, name)| all.any(|m| m.is_spared(place, name)))
     }

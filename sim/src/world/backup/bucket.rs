@@ -96,7 +96,9 @@ impl Trial<'_> {
     pub(super) fn check_store(&self, restored: &mut World) -> Result<(), Failure> {
         let before = self.machine.store.borrow();
         if self.access != Access::ReadOnly {
-            return restored.audit_store();
+            restored.audit_store()?;
+            let cleans = self.faults().is_some_and(|faults| faults.cleans);
+            return if cleans { restored.clean_store() } else { Ok(()) };
         }
         if before.stored(&Owner::key(1)).is_none() {
             return Ok(());
@@ -169,7 +171,7 @@ impl Trial<'_> {
 fn holes(store: &Store, place: PartitionId, entry: &CutEntry) -> Vec<Range<u64>> {
     let (mut holes, mut at) = (Vec::new(), entry.manifest.start.0);
     for (key, chunk) in entry.objects(place) {
-        if store.bucket.objects.contains_key(&key) && !store.losses.is_lost(&key) {
+        if store.intact(&key).is_some() {
             holes.push(at..chunk.name.base.0);
             at = chunk.next.0.max(at);
         }

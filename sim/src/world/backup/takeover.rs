@@ -147,7 +147,7 @@ impl Trial<'_> {
     ) -> Result<(), Failure> {
         let (store, mut ends) = (self.machine.store.borrow(), BTreeMap::<_, u64>::new());
         for key in store.listed.1.iter().chain(&store.cuts.named) {
-            let object = store.bucket.objects.get(key).filter(|_| !store.losses.is_lost(key));
+            let object = store.intact(key);
             if let Some((place, offsets)) = object.and_then(|bytes| objects::offsets(key, bytes)) {
                 let end = ends.entry(place).or_default();
                 *end = offsets.end.max(*end);

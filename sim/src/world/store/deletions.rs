@@ -24,13 +24,12 @@ pub(in crate::world) struct TieredLog {
 impl World {
     /// A node's Delete is about to take effect.
     pub(super) fn check_records_kept(&mut self, node: u32, key: &str) -> Result<(), Failure> {
-        let is_intact = !self.store.losses.is_lost(key);
-        let Some(object) = self.store.bucket.objects.get(key).filter(|_| is_intact) else {
-            return Ok(());
-        };
+        let is_earlier = objects::owner_of(key).is_some_and(|number| number < self.store.owner);
+        let is_given_up = self.store.is_cleaned && (is_earlier || self.is_spared(key));
+        let Some(object) = self.store.intact(key).filter(|_| !is_given_up) else { return Ok(()) };
         self.looks.entry(KEPT).or_default().judge();
         let fail = |why: &str| Err(Failure::new(KEPT, format!("node {node} deleted {key}, {why}")));
-        if self.store.keeps_left_overs && self.store.is_left_over(key) {
+        if self.store.is_left_over(key) {
             return fail("which a predecessor wrote, and no manifest of this cluster has listed");
         }
         let Some((place, name)) = objects::name_of(key) else { return Ok(()) };
@@ -57,7 +56,7 @@ impl World {
 
     /// A partition's topic, its log start offset, and the offset below which a replica has dropped
     /// its records. `None` if it has never had a manifest, or its topic is deleted.
-    fn starts_of(&self, place: PartitionId) -> Option<(String, u64, u64)> {
+    pub(super) fn starts_of(&self, place: PartitionId) -> Option<(String, u64, u64)> {
         let log = self.store.logs.get(&place)?;
         let replicas = self.nodes.iter().flat_map(|node| node.shard.node().partitions().values());
         let replicas = replicas.filter(|replica| replica.place() == place);
@@ -103,3 +102,46 @@ impl World {
 
 /// The cluster relies on its confirmed upload, and cannot know of the loss at once.
 const LOST_TWIN: &str = "a deleted batch whose other copy the store has lost";
+
+#[cfg(test)]
+mod tests {
+    use crate::heap::SECOND;
+    use crate::scenario::Scenario;
+    use crate::world::World;
+    use sordini_core::metadata::remote::ChunkName;
+    use std::sync::Arc;
+
+    const OFFLOADED: &str = r#"
+title = "records leave the disk"
+topic = { name = "t", partitions = 1 }
+[[load]]
+kind = "tiering"
+local = "nothing"
+rate = "50/s"
+[[load]]
+kind = "produce"
+rate = "100/s"
+"#;
+
+    #[test]
+    fn only_the_ledger_or_another_copy_excuses_a_deletion() {
+        let mut world = World::new(0, Arc::new(Scenario::parse("", OFFLOADED).unwrap()));
+        world.pause(2 * SECOND).unwrap();
+        world.store.bucket.objects.retain(|key, _| world.store.listed.1.contains(key));
+        let key = world.store.listed.1.first().expect("a chunk was uploaded").clone();
+        let (place, name) = ChunkName::parse(&key).unwrap();
+        let found = world.check_records_kept(0, &key).expect_err("it is the last copy");
+        assert!(found.what.contains("the last copy of offset"), "{found}");
+
+        // A log start offset that the broker has raised by itself is no excuse.
+        let mut raised = world.clone();
+        raised.store.logs.get_mut(&place).unwrap().start = Some(u64::MAX);
+        assert!(raised.check_records_kept(0, &key).is_err());
+        raised.ledger.retention.bytes = Some(0);
+        assert!(raised.check_records_kept(0, &key).is_ok());
+
+        let copy = world.store.bucket.objects[&key].clone();
+        world.store.bucket.objects.insert(name.tail_key(place), copy);
+        assert!(world.check_records_kept(0, &key).is_ok());
+    }
+}

@@ -147,6 +147,16 @@ impl Store {
         self.losses.originals.get(key).or_else(|| self.bucket.objects.get(key))
     }
 
+    /// An object that exists, and that no fault has changed.
+    pub fn intact(&self, key: &str) -> Option<&Bytes> {
+        self.bucket.objects.get(key).filter(|_| !self.losses.is_lost(key))
+    }
+
+    /// Whether nothing that the cluster needs is left, so that the store may be anybody's.
+    pub(super) fn is_unrelated(&self) -> bool {
+        !self.listed.1.iter().any(|key| self.bucket.objects.contains_key(key))
+    }
+
     /// Does the damage, and returns the keys that it has hit. Garbage is not worth a single hit.
     pub fn damage(&mut self, damage: Damage, chance: &mut Chance) -> Vec<String> {
         let is_needed = |key: &str| {
