@@ -242,7 +242,10 @@ impl Schedule {
     /// Whether a kept or running cut may name a chunk. Only the newest keeps a deleted topic: a
     /// restore could not tell its missing objects from damage.
     pub fn names(&self, metadata: &Metadata, place: PartitionId, name: ChunkName) -> bool {
-        let has = |chunks: &[Chunk]| chunks.binary_search_by_key(&name, |c| c.name).is_ok();
+        // A gap has the name of the chunk that it has replaced.
+        let has = |chunks: &[Chunk]| {
+            chunks.binary_search_by_key(&name, |c| c.name).is_ok_and(|at| !chunks[at].is_gap())
+        };
         let names = |index: &Index| {
             index.get(&place).is_some_and(|entry| has(&entry.manifest.chunks) || has(&entry.tail))
         };
