@@ -335,7 +335,7 @@ fn list(args: &ListArgs) -> Result<()> {
         return Ok(print(&json_text(entries))?);
     }
     let rows: Vec<Vec<String>> = entries.iter().map(Entry::row).collect();
-    Ok(print(&table(&["user", "permission", "operation", "resource", "host"], &rows))?)
+    Ok(print(&table(&["user", "", "operation", "with", "from"], &rows))?)
 }
 
 fn delete(args: &DeleteArgs) -> Result<()> {

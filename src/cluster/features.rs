@@ -153,7 +153,7 @@ fn describe(levels: &Levels) -> String {
         ),
         true => format!("\nLevel {highest} needs a release that supports it on every node.\n"),
     };
-    format!("feature level {current}\n\n{}{advice}", table(&["node", "supports"], &rows))
+    format!("feature level {current}\n\n{}{advice}", table(&["NODE", "SUPPORTS"], &rows))
 }
 
 fn upgrade(cluster: &mut Cluster, of: &Levels, level: i16, args: &FeaturesArgs) -> Result<String> {

@@ -134,7 +134,7 @@ fn list(args: &ListArgs) -> Result<()> {
         return Ok(print(&format!("{}\n", serde_json::Value::Array(all.collect())))?);
     }
     let rows: Vec<_> = users.map(|(name, mechanisms)| vec![name, mechanisms.join(", ")]).collect();
-    Ok(print(&table(&["user", "mechanisms"], &rows))?)
+    Ok(print(&table(&["USER", "MECHANISMS"], &rows))?)
 }
 
 fn delete(args: &DeleteArgs) -> Result<()> {
