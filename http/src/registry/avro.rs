@@ -69,7 +69,7 @@ struct Field {
     name: String,
     aliases: Vec<String>,
     kind: Type,
-    has_default: bool,
+    default: Option<Value>,
 }
 
 impl Avro {
@@ -218,7 +218,7 @@ impl<'a> Names<'a> {
                             .into(),
                         aliases: texts(&field["aliases"]),
                         kind: self.learn(kind, space)?,
-                        has_default: field.get("default").is_some(),
+                        default: field.get("default").cloned(),
                     })
                 });
                 Kind::Record(fields.collect::<Result<_, String>>()?)

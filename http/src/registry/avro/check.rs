@@ -106,7 +106,7 @@ impl<'a> Check<'a> {
                 Some(other) => {
                     self.reads(&field.kind, &other.kind, &format!("{at}/{}", field.name));
                 }
-                None if field.has_default => {}
+                None if field.default.is_some() => {}
                 None => {
                     let why = "the field is new and has no default";
                     self.assumed.fail(format!("{at}/{}: {why}", field.name));

@@ -136,12 +136,52 @@ impl Writer<'_> {
     ) -> Result<(), Wrong> {
         let mut members = BTreeMap::from_iter(members);
         for field in fields {
-            let value = members.remove(&field.name);
-            let value = value.ok_or_else(|| format!("{name} lacks the field {}", field.name))?;
-            self.value(&field.kind, value, depth)
-                .map_err(|why| format!("{}: {why}", field.name))?;
+            let written = match (members.remove(&field.name), &field.default) {
+                (Some(value), _) => self.value(&field.kind, value, depth),
+                (None, Some(value)) => self.default(&field.kind, value, depth),
+                (None, None) => return Err(format!("{name} lacks the field {}", field.name)),
+            };
+            written.map_err(|why| format!("{}: {why}", field.name))?;
         }
         members.keys().next().map_or(Ok(()), |extra| Err(format!("{name} has no field {extra}")))
+    }
+
+    /// Writes a field's default, in which a union names no branch and the first that fits applies.
+    fn default(&mut self, kind: &Type, value: &Value, depth: u32) -> Result<(), Wrong> {
+        if depth > DEPTH_MAX {
+            return Err("its default is nested too deeply".to_owned());
+        }
+        let wrong = || format!("its default {value} does not match the type {}", shown(kind));
+        let schema = self.schema;
+        match (kind, value) {
+            (Type::Union(branches), _) => {
+                let start = self.out.len();
+                let fits = branches.iter().zip(0..).any(|(branch, index)| {
+                    self.out.truncate(start);
+                    long(index, &mut self.out);
+                    self.default(branch, value, depth + 1).is_ok()
+                });
+                fits.then_some(()).ok_or_else(wrong)
+            }
+            (Type::Array(of), Value::Array(items)) => self
+                .block(Vec::from_iter(items), |writer, item| writer.default(of, item, depth + 1)),
+            (Type::Map(of), Value::Object(members)) => {
+                self.block(Vec::from_iter(members), |writer, (name, item)| {
+                    sized(name.as_bytes(), &mut writer.out);
+                    writer.default(of, item, depth + 1)
+                })
+            }
+            (Type::Named(name), Value::Object(members)) => {
+                let Kind::Record(fields) = &schema.definition(name)?.kind else {
+                    return Err(wrong());
+                };
+                fields.iter().try_for_each(|field| {
+                    let item = members.get(&field.name).or(field.default.as_ref());
+                    self.default(&field.kind, item.ok_or_else(wrong)?, depth + 1)
+                })
+            }
+            _ => schema.write(kind, value, &mut self.out).map_err(|_| wrong()),
+        }
     }
 }
 
@@ -239,6 +279,25 @@ mod tests {
         }
         let for_programs = schema(&json!(["null", decimal(10, 2)])).decode(b"\x02\x0491");
         assert_eq!(for_programs.as_deref(), Ok(&br#"{"bytes":"91"}"#[..]));
+    }
+
+    #[test]
+    fn an_omitted_field_gets_its_default() {
+        let inner = json!({ "type": "record", "name": "I", "fields": [
+            { "name": "x", "type": ["int", "null"], "default": 1 },
+            { "name": "y", "type": "string" },
+        ] });
+        let list = json!({ "type": "array", "items": inner });
+        let record = schema(&json!({ "type": "record", "name": "R", "fields": [
+            { "name": "id", "type": "int" },
+            { "name": "note", "type": ["null", "string"], "default": null },
+            { "name": "price", "type": decimal(10, 2), "default": "91" },
+            { "name": "items", "type": list, "default": [{ "y": "a" }] },
+        ] }));
+        let bytes = record.accept(br#"{"id":7}"#).unwrap();
+        let shown = String::from_utf8(record.show(&bytes, Style::Readable).unwrap()).unwrap();
+        assert_eq!(shown, r#"{"id":7,"note":null,"price":146.41,"items":[{"x":1,"y":"a"}]}"#);
+        assert_eq!(record.accept(b"{}"), Err("R lacks the field id".to_owned()));
     }
 
     #[test]
