@@ -86,7 +86,7 @@ pub struct Session {
     held_until: Option<Mono>,
     /// Whether it has waited for a quota since its last Fetch.
     pub has_waited: bool,
-    /// Whether it has sent a Produce request since there are quotas.
+    /// Whether it has produced without debt, or was told its throttle time, since there are quotas.
     pub has_produced: bool,
     /// What it calls its software, once it has said so.
     software: Option<String>,
@@ -183,6 +183,11 @@ impl Session {
     pub fn asked(&self, seq: u64) -> Option<(i16, i16, u32)> {
         let asked = self.slots.get(usize::try_from(seq.checked_sub(self.first)?).ok()?)?;
         Some((asked.key, asked.version, asked.bytes))
+    }
+
+    /// The request that was taken last is refused, and does not count against a byte rate.
+    pub(crate) fn waive(&mut self) {
+        self.slots.back_mut().expect("a request was taken").bytes = 0;
     }
 
     /// The total length of the requests with this API key that wait for their responses.

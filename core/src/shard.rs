@@ -43,6 +43,7 @@ use sordini_wire::message::header::RequestHeader;
 use sordini_wire::message::produce::ProduceRequest;
 use sordini_wire::primitive::Reader;
 use std::time::Duration;
+use throttle::Admission;
 
 /// How long a request waits that nobody can decide about, ms, and how often it is tried.
 const LEADERLESS_MS_MAX: u64 = 10_000;
@@ -188,7 +189,8 @@ impl Shard {
                 }
                 Err(_) => unreachable!("it waits for nothing"),
             }
-            if self.inherit_debt(now.mono, conn, &frame) {
+            let admission = self.inherit_debt(now.mono, conn, &frame);
+            if admission == Admission::Held {
                 break;
             }
             let session = self.sessions.get_mut(&conn).expect("still there");
@@ -203,6 +205,7 @@ impl Shard {
                 principal: session.principal.clone(),
                 listener: session.listener,
                 has_waited: session.has_waited,
+                is_over_quota: admission == Admission::Refused,
                 port: session.peer.port(),
                 has_delegation_token: session.entry.has_delegation_token,
                 was_stored_user: session.was_stored_user,

@@ -357,6 +357,36 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Sordini 98035f40",
     },
     Mutant {
+        id: "H01",
+        change: "a transaction timeout does not fence a producer of the old protocol",
+        known_from: "KAFKA-6119",
+    },
+    Mutant {
+        id: "H02",
+        change: "a new connection's first Produce gets no response until its quota debt is paid",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
+        id: "H03",
+        change: "every new connection may produce ahead of its quota debt",
+        known_from: "any throttle that only mutes a connection",
+    },
+    Mutant {
+        id: "H04",
+        change: "a new leader takes an unknown producer's second batch before its first",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
+        id: "H05",
+        change: "an epoch bump after a timeout returns the last epoch, in which nobody may write",
+        known_from: "Sordini 98035f40; like KAFKA-20090",
+    },
+    Mutant {
+        id: "H06",
+        change: "a commit after a timeout gets INVALID_TXN_STATE instead of PRODUCER_FENCED",
+        known_from: "Sordini 98035f40; KAFKA-20785",
+    },
+    Mutant {
         id: "I01",
         change: "an import compares replicas by their last segment, and takes the shorter one",
         known_from: "Sordini 119bbe5",

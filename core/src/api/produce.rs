@@ -15,7 +15,8 @@
 //! A transactional batch waits until its partition is part of the transaction for good.
 //!
 //! Refused: records for the broker's own topics (INVALID_TOPIC_EXCEPTION), and everything while the
-//! disk is full (KAFKA_STORAGE_ERROR, with the cause and the remedy in words).
+//! disk is full (KAFKA_STORAGE_ERROR, with the cause and the remedy in words). New connections far
+//! beyond their quota get REQUEST_TIMED_OUT with the throttle time (`shard/throttle.rs`).
 
 mod order;
 
@@ -57,6 +58,9 @@ const TRANSFER_WAIT_MS: u64 = 5000;
 
 const TOO_MANY_PRODUCERS: &str = "the broker has reached max.producer.states: reuse producers, \
      lower producer.id.expiration.ms, or raise the cap";
+
+const OVER_QUOTA: &str = "the client is over its producer_byte_rate on other connections: retry \
+     on this connection after the throttle time, or raise the quota";
 
 /// A partition's place in the answer.
 #[derive(Clone, Debug)]
@@ -102,18 +106,22 @@ pub fn handle(
     }
     check_rights(node, ctx, call.version, transactional_id.as_deref(), &mut places);
     guard_audit_topic(node, ctx, call, &mut places)?;
-    hold_for_transfer(&node.replicas, ctx, &places, timeout_ms)?;
+    let is_over_quota = ctx.request.is_over_quota;
+    if !is_over_quota {
+        hold_for_transfer(&node.replicas, ctx, &places, timeout_ms)?;
+    }
     let room = node.replicas.room_for(&node.local, places.iter().filter_map(|place| place.log));
     let allowed = places.iter().filter(|place| place.excluded.is_none());
     let batches = allowed.filter_map(|place| Some((place.log?, place.batch()?)));
     let scarce = node.replicas.scarcity(&node.local, ctx.now, room, batches);
     if let Some(scarce) = scarce
+        && !is_over_quota
         && ctx.request.stalled_ms < timeout_ms
     {
         return Err(Stop::Stalled { scarce, wait_ms: timeout_ms });
     }
     let refused = match acks {
-        -1..=1 if scarce.is_some() => Some(ErrorCode::REQUEST_TIMED_OUT),
+        -1..=1 if is_over_quota || scarce.is_some() => Some(ErrorCode::REQUEST_TIMED_OUT),
         -1..=1 if room == Room::ReadOnly => Some(ErrorCode::KAFKA_STORAGE_ERROR),
         -1..=1 => None,
         _ => Some(ErrorCode::INVALID_REQUIRED_ACKS),
@@ -135,6 +143,7 @@ pub fn handle(
         let mut answer = match refused {
             _ if let Some(code) = place.excluded => Some(excluded(code)),
             Some(ErrorCode::KAFKA_STORAGE_ERROR) => Some(disk_full()),
+            Some(ErrorCode::REQUEST_TIMED_OUT) if is_over_quota => Some(over_quota()),
             Some(code) => Some(failed(code)),
             None if acks == -1 && is_below_min_isr(node, &place, &mut produce) => {
                 Some(failed(ErrorCode::NOT_ENOUGH_REPLICAS))
@@ -327,6 +336,13 @@ fn places(request: ProduceRequest, version: i16) -> Vec<Place> {
         }
     }
     places
+}
+
+/// Unlike THROTTLING_QUOTA_EXCEEDED, every producer retries this error.
+fn over_quota() -> PartitionResult {
+    let mut answer = failed(ErrorCode::REQUEST_TIMED_OUT);
+    answer.0.error_message = Some(Str::of(OVER_QUOTA));
+    answer
 }
 
 /// The batch is no part of its producer's transaction.

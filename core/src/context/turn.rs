@@ -49,6 +49,8 @@ pub struct RequestContext {
     pub(crate) changes: Changes,
     /// Whether its connection was throttled since its last Fetch.
     pub has_waited: bool,
+    /// Whether it is a Produce request that must be retried after its throttle time.
+    pub(crate) is_over_quota: bool,
     /// The listener that it arrived on.
     pub listener: ListenerId,
     /// Leader state that it has read, to be confirmed before the response is sent.

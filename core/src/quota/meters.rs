@@ -19,6 +19,8 @@ const LOOK_MIN: usize = 1024;
 pub struct Meters {
     /// When each account is full again, if nothing more is taken, and at what rate.
     full: BTreeMap<(Limit, Entity), (Mono, f64)>,
+    /// What each account in debt was advanced: when that is paid, and the time that it is worth.
+    advances: BTreeMap<(Limit, Entity), (Mono, Duration)>,
     /// With so many, those that are full are forgotten.
     look: usize,
 }
@@ -32,6 +34,33 @@ impl Meters {
         let owed = purse.owed();
         self.put(purse);
         owed
+    }
+
+    /// Whether an account in debt may spend `amount` without waiting first. It may up to one
+    /// window's worth, and again when the debt that includes this is paid. The amount is still to
+    /// be taken.
+    pub(crate) fn advance(
+        &mut self,
+        now: Mono,
+        window: Duration,
+        account: Account,
+        amount: f64,
+    ) -> bool {
+        let key = (account.limit, account.owner.clone());
+        let mut purse = self.purse(now, window, Some(account));
+        let owed = purse.owed();
+        let (paid, used) = self.advances.entry(key).or_insert((now, Duration::ZERO));
+        // The quota may have been raised.
+        *paid = (*paid).min(now + owed);
+        if *paid <= now {
+            *used = Duration::ZERO;
+        }
+        if *used >= window {
+            return false;
+        }
+        purse.take(amount);
+        (*paid, *used) = (now + purse.owed(), *used + purse.owed().saturating_sub(owed));
+        true
     }
 
     /// An account, for somebody who will [`Meters::put`] it back.
@@ -56,6 +85,7 @@ impl Meters {
         }
         if self.full.len() >= self.look.max(LOOK_MIN) {
             self.full.retain(|_, (full, _)| *full > purse.now);
+            self.advances.retain(|_, (paid, _)| *paid > purse.now);
             self.look = 2 * self.full.len();
         }
         self.full.insert((limit, owner), (purse.full, rate));

@@ -148,6 +148,10 @@ impl Replicas {
                 () if !self.partitions.leads(log) => PartDone::NotLeader,
                 () if room == Room::ReadOnly => {
                     self.store.marks().mark(Mark::WriteRefused);
+                    if let Some(batch) = crate::partition::sequenced(&batch) {
+                        let index = self.partition(log).index;
+                        self.pipelines.fail(asker.id.conn, index, batch);
+                    }
                     PartDone::Full
                 }
                 () if checked => self.append_checked(local, peers, ctx, log, batch),

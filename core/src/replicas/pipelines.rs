@@ -3,10 +3,14 @@
 //! Producer state alone does not achieve that. A partition accepts any sequence from an unknown
 //! producer (KIP-360), and librdkafka then reports the failed batch as delivered. A known producer
 //! gets OUT_OF_ORDER_SEQUENCE_NUMBER, and librdkafka then repeats stored batches in a new epoch.
+//!
+//! After a leader change, Java's producer sends new batches to the new leader while its first ones
+//! still wait at the old one. So a successor *doubts* an unknown producer that does not start at
+//! sequence 0, and has it retry once. Clients retry in order, so the retry overtakes nothing.
 
 use crate::base::ConnId;
 use crate::partition::producers::{Sequenced, next};
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Epoch, LogId};
 
 /// At least so many of the most recent streams are remembered, and at most twice as many.
@@ -28,7 +32,7 @@ pub(crate) type Leadership = (LogId, Epoch);
 #[derive(Clone, Copy, Debug)]
 struct Last {
     batch: Sequenced,
-    /// None if it has failed.
+    /// None if it has failed, and may be retried.
     taken_by: Option<Leadership>,
 }
 
@@ -37,16 +41,58 @@ struct Last {
 pub(crate) struct Pipelines {
     recent: BTreeMap<Stream, Last>,
     older: BTreeMap<Stream, Last>,
+    /// The batches that were doubted, recent ones first. A retry may use another connection.
+    doubted: [BTreeSet<Doubted>; 2],
+}
+
+/// A batch by its log, producer ID, epoch and first sequence number.
+type Doubted = (LogId, i64, i16, i32);
+
+fn doubted(batch: Sequenced, log: LogId) -> Doubted {
+    (log, batch.producer_id, batch.epoch, batch.first)
 }
 
 impl Pipelines {
     /// Whether a batch directly follows one that has failed, or that an election may have
     /// truncated. Its own retry does not, so no producer is locked out.
     pub fn overtakes(&self, stream: Stream, batch: Sequenced, (log, epoch): Leadership) -> bool {
-        self.recent.get(&stream).or_else(|| self.older.get(&stream)).is_some_and(|last| {
-            (last.batch.epoch, next(last.batch.last)) == (batch.epoch, batch.first)
-                && last.taken_by.is_none_or(|(same, earlier)| same == log && earlier != epoch)
+        self.predecessor(stream, batch).is_some_and(|last| {
+            last.taken_by.is_none_or(|(same, earlier)| same == log && earlier != epoch)
         })
+    }
+
+    /// The stream's last batch, if this one directly follows it.
+    fn predecessor(&self, stream: Stream, batch: Sequenced) -> Option<&Last> {
+        let last = self.recent.get(&stream).or_else(|| self.older.get(&stream));
+        last.filter(|last| (last.batch.epoch, next(last.batch.last)) == (batch.epoch, batch.first))
+    }
+
+    /// Whether an unknown producer's batch comes for the first time, with predecessors that this
+    /// connection has not seen.
+    pub fn doubts(&self, stream: Stream, batch: Sequenced, log: LogId) -> bool {
+        batch.first != 0
+            && self.predecessor(stream, batch).is_none()
+            && !self.doubted.iter().any(|all| all.contains(&doubted(batch, log)))
+    }
+
+    pub fn note_doubt(&mut self, batch: Sequenced, log: LogId) {
+        if self.doubted[0].len() >= STREAMS_MIN {
+            self.doubted[1] = std::mem::take(&mut self.doubted[0]);
+        }
+        self.doubted[0].insert(doubted(batch, log));
+    }
+
+    /// A batch for the partition with this index has failed after it had waited for a worker.
+    pub fn fail(&mut self, conn: ConnId, index: i32, batch: Sequenced) {
+        let first = Stream { conn, producer_id: batch.producer_id, topic: 0, index: i32::MIN };
+        let last = Stream { topic: u32::MAX, index: i32::MAX, ..first };
+        for streams in [&mut self.recent, &mut self.older] {
+            for (stream, known) in streams.range_mut(first..=last) {
+                if stream.index == index && known.batch == batch {
+                    known.taken_by = None;
+                }
+            }
+        }
     }
 
     pub fn note(&mut self, stream: Stream, batch: Sequenced, taken_by: Option<Leadership>) {
@@ -90,6 +136,19 @@ mod tests {
         all.note(STREAM, batch(i32::MAX), Some(LED));
         let now = [LED, (LogId(1), Epoch(3)), (LogId(2), Epoch(3))];
         assert_eq!(now.map(|led| all.overtakes(STREAM, batch(0), led)), [false, true, false]);
+    }
+
+    #[test]
+    fn a_batch_without_its_predecessor_is_doubted_once_on_any_connection() {
+        let (mut all, log) = (Pipelines::default(), LED.0);
+        assert_eq!([0, 1].map(|first| all.doubts(STREAM, batch(first), log)), [false, true]);
+        all.note_doubt(batch(1), log);
+        all.note(STREAM, batch(1), Some(LED));
+        let other = Stream { conn: ConnId(2), ..STREAM };
+        assert_eq!([1, 2].map(|first| all.doubts(other, batch(first), log)), [false, true]);
+        assert!(!all.doubts(STREAM, batch(2), log) && !all.overtakes(STREAM, batch(2), LED));
+        all.fail(STREAM.conn, STREAM.index, batch(1));
+        assert!(all.overtakes(STREAM, batch(2), LED));
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! of its answer, since this state machine knows no clock but that of its turns.
 
 use super::{Shard, entry::Dismissal};
+use crate::api;
 use crate::base::{ConnId, ListenerId};
 use crate::quota::answers::{tell, told};
 use crate::quota::meters::ms;
@@ -13,8 +14,11 @@ use crate::response::Reply;
 use crate::seam::Now;
 use bytes::Bytes;
 use sordini_log::Mono;
+use sordini_mutant::mutant;
+use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::message::Message;
 use sordini_wire::message::header::RequestHeader;
+use sordini_wire::message::produce::ProduceRequest;
 use sordini_wire::primitive::Reader;
 use std::time::Duration;
 
@@ -27,6 +31,16 @@ const MUTATIONS: [i16; 3] = [19, 20, 37];
 /// Time that any request takes, in seconds, and each of its bytes: 4 KiB to produce take 15 µs.
 const REQUEST_S: f64 = 12e-6;
 const BYTE_S: f64 = 0.7e-9;
+
+/// What a client's debt means for a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Admission {
+    Served,
+    /// It gets a retriable error and the throttle time.
+    Refused,
+    /// It waits until the debt is paid.
+    Held,
+}
 
 impl Shard {
     /// Charges whoever asked for the answers that are about to leave.
@@ -56,7 +70,10 @@ impl Shard {
             let time = REQUEST_S + BYTE_S * (u64::from(came) + left) as f64;
             let mut wait = take(Limit::Time, 100.0 * time).min(windows.one);
             match key {
-                PRODUCE => wait = wait.max(take(Limit::Produced, came.into())),
+                PRODUCE => {
+                    wait = wait.max(take(Limit::Produced, came.into()));
+                    session.has_produced = true;
+                }
                 FETCH | SHARE_FETCH => {
                     wait = wait.max(take(Limit::Fetched, left as f64));
                     session.has_waited = false;
@@ -113,36 +130,52 @@ impl Shard {
         }
     }
 
-    /// Holds a connection's first Produce request until its client has paid for what it sent on
-    /// earlier ones. Returns whether it does.
-    pub(super) fn inherit_debt(&mut self, now: Mono, conn: ConnId, frame: &Bytes) -> bool {
+    /// Decides on the Produce requests of a connection that was not told its client's debt yet.
+    ///
+    /// They are served, and learn the throttle time from the response (KIP-219). Reconnecting would
+    /// then evade the quota, so only one quota window's worth is served ahead of the debt. Further
+    /// ones are refused at once: a client that waits without a throttle time would time out.
+    pub(super) fn inherit_debt(&mut self, now: Mono, conn: ConnId, frame: &Bytes) -> Admission {
         let window = self.node.config().quota_windows.requests;
-        let (quotas, meters) =
-            (self.node.replicas.metadata.quotas(), &mut self.node.clients.meters);
+        let metadata = &self.node.replicas.metadata;
+        let (quotas, meters) = (metadata.quotas(), &mut self.node.clients.meters);
         if quotas.is_empty() {
-            return false;
+            return Admission::Served;
         }
         let session = self.sessions.get_mut(&conn).expect("its request was just taken");
-        if session.has_produced || session.listener == ListenerId::OWN {
-            return false;
+        let was_admitted = session.stalled_since.is_some();
+        if session.has_produced || was_admitted || session.listener == ListenerId::OWN {
+            return Admission::Served;
         }
         // The client id is at the same place in every version of the header.
         let header = RequestHeader::decode(&mut Reader::new(frame.clone()), 1).ok();
         let Some(header) = header.filter(|header| header.request_api_key == PRODUCE) else {
-            return false;
+            return Admission::Served;
         };
-        session.has_produced = true;
         let client =
             Client { user: &session.principal.name, id: &header.client_id.unwrap_or_default() };
-
-        let owed = meters.purse(now, window, account(quotas, Limit::Produced, client)).owed();
-        if owed.is_zero() {
-            return false;
+        let account = account(quotas, Limit::Produced, client);
+        let owed = meters.purse(now, window, account.clone()).owed();
+        let Some(account) = account.filter(|_| !owed.is_zero()) else {
+            session.has_produced = true;
+            return Admission::Served;
+        };
+        if mutant!(H02, true, false) {
+            if mutant!(H03, meters.advance(now, window, account, frame.len() as f64), true) {
+                return Admission::Served;
+            }
+            let items_max = self.node.coordinators.request_items_max(metadata, PRODUCE);
+            // With acks=0, an error would lose the records, and no client waits for a response.
+            if acks(frame, items_max) != Some(0) {
+                session.waive();
+                return Admission::Refused;
+            }
         }
+        session.has_produced = true;
         session.hold(frame.clone(), now);
         session.hold_back(now + owed);
         self.held_back.insert((now + owed, conn));
-        true
+        Admission::Held
     }
 
     /// Counts a new connection; one too many from its address is not served, and ends a little
@@ -173,4 +206,14 @@ impl Shard {
             self.dismissals.insert((now.mono + wait, conn), dismissal);
         }
     }
+}
+
+/// The `acks` of a Produce request; `None` if it is malformed.
+fn acks(frame: &Bytes, items_max: usize) -> Option<i16> {
+    let version = api::peek(frame).ok()?.version;
+    api::row(PRODUCE).filter(|row| row.versions.contains(&version))?;
+    let mut body = Reader::new(frame.clone());
+    RequestHeader::decode(&mut body, request_header_version(ApiKey(PRODUCE), version)?).ok()?;
+    body.limit_request(items_max);
+    Some(ProduceRequest::decode(&mut body, version).ok()?.acks)
 }

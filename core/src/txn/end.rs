@@ -56,6 +56,9 @@ impl Transactions {
                 Ok(next)
             }
             (true, false) => Ok(saved.producer),
+            // A timeout or a successor has aborted it. Unlike an invalid state, Kafka Streams
+            // recovers from this error (KAFKA-20785).
+            (false, _) if mutant!(H06, again && commits, false) => Err(Refusal::Fenced),
             (false, _) => Err(Refusal::State),
         }
     }
@@ -67,7 +70,7 @@ impl Transactions {
 
     /// Decides how a transaction ends; what its producer is called from now on. One that `goes_on`
     /// needs an epoch for its next transaction.
-    fn decide(
+    pub(super) fn decide(
         &mut self,
         turn: &mut Turn<'_>,
         id: &Str,

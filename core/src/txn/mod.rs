@@ -315,18 +315,20 @@ impl Transactions {
         }
         let mut next = known;
         match expected.filter(|came| epoch != NONE && came.epoch != epoch) {
-            // The answer to its last question was lost: it is given once more.
-            Some(came) if came.epoch == next.last_epoch => {}
             // Somebody else has had the id since.
-            Some(_) => return Err(Refusal::Fenced),
-            None => {
+            Some(came) if came.epoch != next.last_epoch => return Err(Refusal::Fenced),
+            // Its last response was lost, or a timeout has raised its epoch: it gets that one,
+            // unless it is the last, in which nobody may write.
+            Some(_) if mutant!(H05, epoch < i16::MAX, true) => {}
+            _ => {
                 next.saved.producer = match next.saved.producer.is_used_up() {
                     true => Producer { id: turn.producer_id(), epoch: 0 },
                     false if epoch == NONE => Producer { id: producer_id, epoch: turn.first_epoch },
                     false => Producer { id: producer_id, epoch: epoch + 1 },
                 };
                 next.saved.previous_id = producer_id;
-                next.last_epoch = expected.map_or(NONE, |_| epoch);
+                next.last_epoch =
+                    expected.filter(|_| epoch != NONE).map_or(NONE, |came| came.epoch);
             }
         }
         next.saved.status = Status::Empty;
@@ -441,7 +443,11 @@ impl Transactions {
     /// Aborts transactions whose time is up by then.
     pub fn time_out(&mut self, turn: &mut Turn<'_>, by: Mono) {
         while let Some((_, id)) = self.due.first().filter(|(at, _)| *at <= by).cloned() {
-            self.shut_out(turn, &id);
+            mutant!(
+                H01,
+                self.shut_out(turn, &id),
+                _ = self.decide(turn, &id, false, self.by_id[&id].saved.version, false)
+            );
         }
     }
 

@@ -221,7 +221,7 @@ fn a_transaction_that_takes_too_long_is_aborted_and_its_producer_can_go_on() {
     rig.turn(|all, turn| all.tick(turn));
     rig.carry_on();
     assert_eq!((rig.status(), rig.all.deadline()), (Status::CompleteAbort, None));
-    assert_eq!(rig.end(first, true, OWN_EPOCHS), Err(Refusal::State));
+    assert_eq!(rig.end(first, true, OWN_EPOCHS), Err(Refusal::Fenced));
     assert_eq!(rig.end(first, false, 1), Err(Refusal::Fenced), "it cannot be told its new epoch");
     let again = Producer { epoch: 1, ..first };
     assert_eq!(rig.init(Some(again)).map(|p| p.epoch), Ok(2));
@@ -296,4 +296,20 @@ proptest! {
             prop_assert!(*told.entry(key).or_insert(marker.commits) == marker.commits);
         }
     }
+}
+
+#[test]
+fn a_producer_that_times_out_in_its_last_epoch_resumes_under_another_id() {
+    let mut rig = Rig::new();
+    let mut last = rig.init(None).unwrap();
+    while !last.is_used_up() {
+        last = rig.init(Some(last)).unwrap();
+    }
+    rig.add(last, 0, 0).unwrap();
+    rig.now_ms += 600;
+    rig.turn(|all, turn| all.tick(turn));
+    rig.carry_on();
+    let next = Producer { id: 101, epoch: 0 };
+    assert_eq!([rig.init(Some(last)), rig.init(Some(last))], [Ok(next); 2]);
+    rig.add(next, 0, 0).unwrap();
 }

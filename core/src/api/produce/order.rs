@@ -19,12 +19,17 @@ pub(super) struct PipelinedBatch {
     leadership: Option<Leadership>,
     /// Whether no election can make the partition forget its producer.
     is_established: bool,
+    /// Whether the partition has no state of its producer.
+    is_unknown: bool,
+    /// Whether its predecessors may be on their way to an earlier leader.
+    is_doubted: bool,
     pub overtakes: bool,
 }
 
 impl PipelinedBatch {
     pub fn of(node: &Node, call: Call, place: &Place) -> Option<PipelinedBatch> {
-        let batch = sequenced(&place.batch()?)?;
+        let records = place.batch()?;
+        let batch = sequenced(&records)?;
         let (replicas, producer_id) = (&node.replicas, batch.producer_id);
         let topic = match place.topic(call.version) {
             TopicRef::Id(id) => crc32fast::hash(&id.0),
@@ -35,26 +40,51 @@ impl PipelinedBatch {
         let is_established =
             partition.is_some_and(|p| p.producers.has_batch_below(producer_id, p.high_watermark()));
         let leadership = partition.and_then(|p| Some((p.log, p.leads()?)));
+        let is_unknown = partition.is_some_and(|p| p.producers.seen(producer_id).is_none());
         let leaves_gap = |Partition { producers, .. }: &Partition| {
-            producers.seen(producer_id).is_none()
-                || matches!(producers.judge(batch), Verdict::OutOfOrder { .. })
+            is_unknown || matches!(producers.judge(batch), Verdict::OutOfOrder { .. })
         };
         let follows =
             leadership.is_some_and(|led| replicas.pipelines.overtakes(stream, batch, led));
         let overtakes = mutant!(K14, follows && partition.is_some_and(leaves_gap), false);
-        Some(PipelinedBatch { stream, batch, leadership, is_established, overtakes })
+        let is_successor = |(_, epoch): &Leadership| {
+            replicas.partitions.is_clustered() && epoch.0 > node.limits().first_leader_epoch
+        };
+        let doubts = |(log, _): Leadership| replicas.pipelines.doubts(stream, batch, log);
+        let is_doubted = is_unknown && leadership.filter(is_successor).is_some_and(doubts);
+        // A retry would only delay the error of a batch that is too large.
+        let fits = |p: &Partition| records.bytes().len() <= p.config.message_bytes_max as usize;
+        let overtakes =
+            (overtakes || mutant!(H04, is_doubted, false)) && partition.is_some_and(fits);
+        Some(PipelinedBatch {
+            stream,
+            batch,
+            leadership,
+            is_established,
+            is_unknown,
+            is_doubted,
+            overtakes,
+        })
     }
 
     /// Remembers its result, which is none while it waits for a worker.
     pub fn finish(self, node: &mut Node, result: Option<&PartitionResult>) {
         let pipelines = &mut node.replicas.pipelines;
+        if let Some((log, _)) = self.leadership.filter(|_| self.is_doubted) {
+            pipelines.note_doubt(self.batch, log);
+        }
         match result.map_or(ErrorCode::NONE, |(answer, _)| ErrorCode(answer.error_code)) {
-            ErrorCode::NONE if !self.is_established => {
-                pipelines.note(self.stream, self.batch, self.leadership)
-            }
             // A corrupt batch's header cannot be trusted.
-            code if code.is_retriable() && code != ErrorCode::CORRUPT_MESSAGE => {
-                pipelines.note(self.stream, self.batch, None);
+            ErrorCode::CORRUPT_MESSAGE => pipelines.remove(self.stream),
+            // Java's producer splits the batch, and retries the parts with the same sequences.
+            ErrorCode::MESSAGE_TOO_LARGE
+                if self.is_unknown && self.batch.first != self.batch.last =>
+            {
+                pipelines.note(self.stream, self.batch, None)
+            }
+            code if code.is_retriable() => pipelines.note(self.stream, self.batch, None),
+            _ if !self.is_established && self.leadership.is_some() => {
+                pipelines.note(self.stream, self.batch, self.leadership)
             }
             _ => pipelines.remove(self.stream),
         }
@@ -64,6 +94,6 @@ impl PipelinedBatch {
 /// The response to a batch that overtakes. Every client retries this error in the same epoch.
 pub(super) fn refusal() -> PartitionResult {
     let mut result = failed(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    result.0.error_message = Some(Str::of("the preceding batch has failed: retry both in order"));
+    result.0.error_message = Some(Str::of("a preceding batch is missing: retry in order"));
     result
 }

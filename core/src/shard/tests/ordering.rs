@@ -140,3 +140,16 @@ fn requests_that_arrived_before_a_close_take_effect() {
     rig.send(&end_offset(), 7);
     assert_eq!(listed(&mut rig), 200);
 }
+
+#[test]
+fn a_first_batch_that_is_too_large_is_not_overtaken_before_its_parts() {
+    let mut rig = Rig::new();
+    rig.create("t", &[("max.message.bytes", "1000")]);
+    let mut large = BatchBuilder::new(Codec::None).producer(5, 0, 0);
+    for _ in 0..2 {
+        large.push(1_700_000_000_000, None, Some(&[0; 600]), &[]);
+    }
+    assert_eq!(rig.produce("t", large.build()), 10);
+    let codes = [2, 0, 1, 2].map(|first| rig.produce("t", batch(Codec::None, first, &[0; 600])));
+    assert_eq!(codes, [6, 0, 0, 0]);
+}

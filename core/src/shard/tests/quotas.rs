@@ -6,6 +6,7 @@ use sordini_wire::message::alter_client_quotas::*;
 use sordini_wire::message::fetch::FetchResponse;
 use sordini_wire::message::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 
+const REQUEST_TIMED_OUT: i16 = 7;
 const QUOTA_EXCEEDED: i16 = 89;
 /// Versions whose clients know that code, and do not.
 const STRICT: i16 = 7;
@@ -133,12 +134,29 @@ fn a_new_connection_inherits_the_debt_of_its_client() {
     };
     let request = |sequence| produce("t", batch(Codec::None, sequence, &[b'x'; 20_000]));
     let owed_ms = rig.ask::<_, ProduceResponse>(&request(0), PRODUCE).throttle_time_ms;
+    let produced = |rig: &mut Rig, conn| {
+        let response: ProduceResponse = rig.answer(conn, PRODUCE).expect("a response at once");
+        let code = response.responses[0].partition_responses[0].error_code;
+        (code, response.throttle_time_ms)
+    };
     let conn = on_new_connection(&mut rig, 2, frame(&request(1), PRODUCE));
-    rig.wait(owed_ms as u64 - 1);
-    assert_eq!(rig.log_end("t"), 1);
+    let (code, throttle_ms) = produced(&mut rig, conn);
+    assert!(code == 0 && throttle_ms > owed_ms + 20_000, "{code}, {throttle_ms}");
+    // That was more than a window's worth. A refusal adds nothing to the debt.
+    let conn = on_new_connection(&mut rig, 6, frame(&request(2), PRODUCE));
+    assert_eq!(produced(&mut rig, conn), (REQUEST_TIMED_OUT, throttle_ms));
+    rig.turn(Event::Bytes { conn, bytes: frame(&request(2), PRODUCE) });
+    rig.wait(throttle_ms as u64 - 1);
+    assert_eq!(rig.log_end("t"), 2);
     rig.wait(1);
-    let response: ProduceResponse = rig.answer(conn, PRODUCE).expect("it is served");
-    assert_eq!(response.responses[0].partition_responses[0].base_offset, 1);
+    assert_eq!(produced(&mut rig, conn).0, 0);
+    // The first advance is paid, so there is another. Beyond it, acks=0 waits instead of failing.
+    let conn = on_new_connection(&mut rig, 7, frame(&request(3), PRODUCE));
+    let (code, throttle_ms) = produced(&mut rig, conn);
+    on_new_connection(&mut rig, 8, frame(&ProduceRequest { acks: 0, ..request(4) }, PRODUCE));
+    assert_eq!((code, rig.log_end("t")), (0, 4));
+    rig.wait(throttle_ms as u64);
+    assert_eq!(rig.log_end("t"), 5);
 
     let fetched = |rig: &mut Rig, conn| {
         let response: FetchResponse = rig.answer(conn, FETCH).expect("a response");
@@ -179,13 +197,13 @@ fn closing_before_the_response_does_not_escape_the_quota() {
     let mut rig = Rig::new();
     rig.create("t", &[]);
     rig.limit("user", "producer_byte_rate", 1000.0);
-    for n in 0..3 {
+    for n in 0..5 {
         let conn = ConnId(2 + n as u64);
         let bytes = frame(&produce("t", batch(Codec::None, n, &[0; 20_000])), PRODUCE);
         rig.turn(opened(conn));
         rig.events([Event::Bytes { conn, bytes }, Event::Closed { conn, why: CloseReason::Peer }]);
     }
-    assert_eq!(rig.log_end("t"), 1);
+    assert_eq!(rig.log_end("t"), 2, "one within the quota, and one in advance");
 }
 
 #[test]
