@@ -8,9 +8,11 @@
 //!
 //! Like real clients, it reports its partitions only when they change, and after a failed heartbeat.
 //! Like franz-go, it sometimes first repeats a failed heartbeat as it was.
+//!
+//! With `pipelines`, a commit and a heartbeat are in flight together, in either order.
 
-use super::membership::{AWAY_MAX, LOSES, Losses, Membership};
-use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
+use super::membership::{AWAY_MAX, LOSES, Losses, Membership, STALLS, STEADY, Stalls};
+use super::{Ask, Asked, ClientContext, Load, Outcome, RECONNECTS, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
@@ -46,7 +48,14 @@ pub const ROW: Row = Row {
         ("static", "false", "use static membership"),
         ("mixed", "false", "share the group with groups clients"),
         ("assignor", "", "the server-side assignor to ask for"),
+        ("rebalance", "", "rebalance timeout; by default that of the session"),
+        ("pipelines", "0", "percentage of commits that are pipelined with a heartbeat"),
+        ("omits_instance", "false", "send the instance ID only in full heartbeats"),
+        ("keeps_id", "false", "rejoin with the same member ID after leaving"),
         LOSES,
+        STALLS,
+        STEADY,
+        RECONNECTS,
     ],
     make,
     draw,
@@ -78,7 +87,14 @@ struct Reading {
 struct Member {
     group: u32,
     session: Nanos,
+    rebalance: Nanos,
     is_static: bool,
+    is_steady: bool,
+    pipelines_percent: u64,
+    omits_instance: bool,
+    keeps_id: bool,
+    keeps_connections: bool,
+    stalls: Stalls,
     assignor: Option<Str>,
     membership: Membership,
     losses: Losses,
@@ -87,8 +103,10 @@ struct Member {
     act: Option<Act>,
     /// It begins nothing before then.
     sleeps_until: Nanos,
-    /// Whether an answer is waited for.
-    asked: bool,
+    /// How many requests are in flight.
+    asked: u8,
+    /// What it sends behind the request in flight.
+    follows: Option<Act>,
     /// Whether it knows who coordinates its group.
     knows_coordinator: bool,
     /// How many processes it was before.
@@ -112,17 +130,26 @@ struct Member {
 
 fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     let first = if params.flag("mixed")?.unwrap_or(false) { MIXED } else { CONSUMER };
+    let session = params.time("session")?.unwrap_or(SECOND);
     Ok(Arc::new(Member {
         membership: Membership::default(),
         losses: Losses::read(params)?,
         has_predecessor: false,
         group: first + params.number("group", 0..1000)?.unwrap_or(0) as u32,
-        session: params.time("session")?.unwrap_or(SECOND),
+        session,
+        rebalance: params.time("rebalance")?.unwrap_or(session),
+        is_steady: params.flag("steady")?.unwrap_or(false),
+        pipelines_percent: params.number("pipelines", 0..101)?.unwrap_or(0),
+        omits_instance: params.flag("omits_instance")?.unwrap_or(false),
+        keeps_id: params.flag("keeps_id")?.unwrap_or(false),
+        keeps_connections: super::keeps_connections(params)?,
+        stalls: Stalls::read(params)?,
         is_static: params.flag("static")?.unwrap_or(false),
         assignor: params.text("assignor")?.map(Str::from),
         act: None,
         sleeps_until: 0,
-        asked: false,
+        asked: 0,
+        follows: None,
         knows_coordinator: false,
         lives: 0,
         epoch: 0,
@@ -138,7 +165,12 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
 
 fn draw(chance: &mut Chance) -> String {
     let (group, is_static, loses) = (chance.below(3), chance.odds(1, 4), chance.pick(&[0, 20]));
-    format!("group = {group}\nstatic = {is_static}\nloses = {loses}\n")
+    let (pipelines, stalls) = (chance.pick(&[0, 50]), chance.pick(&[0, 0, 3]));
+    let (omits_instance, keeps_id) = (chance.odds(1, 2), chance.odds(1, 2));
+    format!(
+        "group = {group}\nstatic = {is_static}\nloses = {loses}\npipelines = {pipelines}\n\
+         stalls = {stalls}\nomits_instance = {omits_instance}\nkeeps_id = {keeps_id}\n"
+    ) + &super::draw_reconnects(chance)
 }
 
 impl Load for Member {
@@ -147,11 +179,15 @@ impl Load for Member {
     }
 
     fn sample(&mut self, ctx: &mut ClientContext<'_>) {
-        if self.act.is_some() || ctx.now < self.sleeps_until {
+        if !self.is_finished() || ctx.now < self.sleeps_until {
             return; // slower than the rate that was asked for
         }
+        let timeout_ms = self.timeout_ms();
+        let is_stalled = !self.is_steady && self.stalls.sample(ctx, timeout_ms);
         let act = match ctx.chance.below(32) {
-            0 => Act::Leave,
+            _ if is_stalled => Act::Beat,
+            0 if !self.is_steady || ctx.chance.odds(1, 2) => Act::Leave,
+            0..3 if self.is_steady => Act::Beat,
             1 => {
                 // The process dies, and the next one knows nothing of it.
                 self.stop(ctx);
@@ -172,8 +208,18 @@ impl Load for Member {
     }
 
     fn send(&mut self, ctx: &mut ClientContext<'_>) -> Option<Ask> {
-        let act = self.act.filter(|_| !self.asked)?;
-        self.asked = true;
+        if let Some(act) = self.follows.take() {
+            let ask = match act {
+                // The heartbeat has revoked its last partition.
+                Act::Commit(_) if self.reads.is_empty() => return None,
+                Act::Commit(more) => self.ask_commit(ctx, more),
+                _ => self.ask_heartbeat(ctx),
+            };
+            self.asked += 1;
+            return Some(ask);
+        }
+        let act = self.act.filter(|_| self.asked == 0)?;
+        self.asked = 1;
         let is_known = |reading: &Reading| reading.position.is_some();
         Some(match act {
             _ if !self.knows_coordinator => self.ask_coordinator(ctx),
@@ -185,7 +231,15 @@ impl Load for Member {
             }
             Act::Commit(_) if self.reads.is_empty() => self.ask_heartbeat(ctx),
             Act::Commit(_) if !self.reads.values().all(is_known) => self.ask_offsets(ctx),
-            Act::Commit(more) => self.ask_commit(ctx, more),
+            Act::Commit(more) if !ctx.happens(self.pipelines_percent) => self.ask_commit(ctx, more),
+            Act::Commit(more) if ctx.chance.odds(1, 2) => {
+                self.follows = Some(Act::Beat);
+                self.ask_commit(ctx, more)
+            }
+            Act::Commit(_) => {
+                self.follows = Some(act);
+                self.ask_heartbeat(ctx)
+            }
             Act::Beat => self.ask_heartbeat(ctx),
         })
     }
@@ -200,7 +254,7 @@ impl Load for Member {
         if self.losses.hit(ctx, asked, answer, assigns)? {
             return Ok(Outcome::Unknown(0));
         }
-        self.asked = false;
+        (self.asked, self.follows) = (self.asked - 1, None);
         match asked.key {
             FindCoordinatorRequest::API_KEY => {
                 let found: FindCoordinatorResponse = wire::decoded(answer, asked.version)?;
@@ -224,7 +278,8 @@ impl Load for Member {
     }
 
     fn lost(&mut self, ctx: &mut ClientContext<'_>) {
-        if std::mem::take(&mut self.asked) {
+        self.follows = None;
+        if std::mem::take(&mut self.asked) > 0 {
             ctx.ledger.tally.unknown += 1;
             self.unanswered(ctx);
         }
@@ -232,8 +287,12 @@ impl Load for Member {
         self.commit = None; // it may have been taken, and may be yet
     }
 
+    fn keeps_connections(&self) -> bool {
+        self.keeps_connections
+    }
+
     fn is_finished(&self) -> bool {
-        self.act.is_none()
+        self.act.is_none() && self.asked == 0
     }
 }
 
@@ -248,6 +307,11 @@ impl Member {
         self.membership.has_lost = true;
         self.membership.has_lost_join |= self.epoch == 0;
         self.has_predecessor |= self.epoch == 0;
+    }
+
+    /// The shortest timeout that may evict it.
+    fn timeout_ms(&self) -> u64 {
+        self.session.min(self.rebalance) / MS
     }
 
     fn name(&self, ctx: &ClientContext<'_>) -> Str {
@@ -289,7 +353,8 @@ impl Member {
             self.membership.join(ctx.now);
         }
         // Some take their time for what they have to give back.
-        if self.epoch == 0 || ctx.chance.odds(3, 4) {
+        if self.epoch == 0 || self.is_steady || !self.stalls.lasts(ctx.now) && ctx.chance.odds(3, 4)
+        {
             let ends: Vec<i32> = self
                 .reads
                 .iter()
@@ -318,8 +383,8 @@ impl Member {
             group_id: self.name(ctx),
             member_id: self.id(ctx),
             member_epoch: self.epoch,
-            instance_id: self.instance(ctx),
-            rebalance_timeout_ms: if says_all { (self.session / MS) as i32 } else { -1 },
+            instance_id: self.instance(ctx).filter(|_| says_all || !self.omits_instance),
+            rebalance_timeout_ms: if says_all { (self.rebalance / MS) as i32 } else { -1 },
             subscribed_topic_names: says_all
                 .then(|| if pattern { Vec::new() } else { vec![Str::from(name)] }),
             subscribed_topic_regex: says_all
@@ -414,7 +479,7 @@ impl Member {
                     111 if self.has_predecessor => Some("an instance ID that was not released"),
                     _ => None,
                 };
-                let limits = (self.group, self.session / MS);
+                let limits = (self.group, self.timeout_ms());
                 self.membership.evicted(ctx, (asked, code), limits, other)?;
                 self.stop(ctx);
                 self.membership.restart();
@@ -438,7 +503,14 @@ impl Member {
         if heard.error_code != 0 {
             return self.told(ctx, asked, heard.error_code);
         }
+        if self.epoch == 0 && asked.tag > 0 {
+            // The commit ahead of this heartbeat has ended the membership.
+            self.membership.has_lost = true;
+            return Ok(Outcome::Step);
+        }
         if heard.member_epoch < 0 {
+            // A request that is still on its way must not meet the next membership.
+            self.lives -= u32::from(self.keeps_id && !self.membership.has_lost);
             self.act = None;
             return Ok(Outcome::Success);
         }
@@ -463,7 +535,7 @@ impl Member {
         let is_idle = !owes && self.reports == Some(false) && self.reads.keys().eq(&self.reported);
         self.membership.beat(ctx, asked, (self.group, self.epoch), is_idle);
         self.membership.confirm(ctx, asked, self.group, &self.id(ctx));
-        let until = self.membership.lease(ctx, self.session / MS);
+        let until = self.membership.lease(ctx, self.timeout_ms());
         for partition in self.reads.keys() {
             let part = self.part(ctx, *partition);
             ctx.ledger.groups.reads(part, ctx.client, until, ctx.now)?;

@@ -12,8 +12,8 @@
 
 use super::committed::{committed, value};
 use super::tenure::Tenure;
-use super::transactional::{PATIENCE, create_topic, fetched, is_shut_out, patient, step};
-use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
+use super::transactional::{PATIENCE, STEADY, create_topic, fetched, is_shut_out, patient, step};
+use super::{Ask, Asked, ClientContext, Load, Outcome, RECONNECTS, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
@@ -53,6 +53,8 @@ pub const ROW: Row = Row {
         ("partitions", "2", "number of partitions"),
         ("expires", "\"3s\"", "transaction timeout"),
         ("own_epochs", "true", "use transaction protocol version 2 (KIP-890)"),
+        STEADY,
+        RECONNECTS,
     ],
     make,
     draw,
@@ -118,6 +120,8 @@ struct Copier {
     partitions: i32,
     timeout_ms: i32,
     own_epochs: bool,
+    is_steady: bool,
+    keeps_connections: bool,
     /// How many of the preparations are done: two topics and two coordinators.
     prepared: usize,
     /// Whether an answer is waited for.
@@ -136,6 +140,8 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         partitions: params.number("partitions", 1..9)?.unwrap_or(2) as i32,
         timeout_ms: (params.time("expires")?.unwrap_or(3 * SECOND) / MS) as i32,
         own_epochs: params.flag("own_epochs")?.unwrap_or(true),
+        is_steady: params.flag("steady")?.unwrap_or(false),
+        keeps_connections: super::keeps_connections(params)?,
         prepared: 0,
         asked: false,
         seat: None,
@@ -150,6 +156,7 @@ fn draw(chance: &mut Chance) -> String {
     let (partitions, own_epochs) = (chance.pick(&[1, 1, 3]), chance.odds(2, 3));
     let expires = chance.pick(&["200ms", "1s", "3s"]);
     format!("partitions = {partitions}\nexpires = \"{expires}\"\nown_epochs = {own_epochs}\n")
+        + &super::draw_reconnects(chance)
 }
 
 impl Load for Copier {
@@ -166,7 +173,7 @@ impl Load for Copier {
         let own = self.seat.as_ref().map(|seat| seat.partition).filter(|_| ctx.chance.odds(7, 8));
         let any = ctx.chance.below(self.partitions as u64) as i32;
         let wish = match ctx.chance.below(12) {
-            0 => None,
+            0 if !self.is_steady => None,
             n => Some(n > 3),
         };
         self.work = Some(Work {
@@ -287,6 +294,10 @@ impl Load for Copier {
             ctx.ledger.tally.unknown += 1;
             self.give_up();
         }
+    }
+
+    fn keeps_connections(&self) -> bool {
+        self.keeps_connections
     }
 
     fn is_finished(&self) -> bool {

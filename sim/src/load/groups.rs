@@ -10,8 +10,8 @@ mod assignment;
 mod committer;
 mod requests;
 
-use super::membership::{LOSES, Losses, Membership};
-use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
+use super::membership::{LOSES, Losses, Membership, STALLS, Stalls};
+use super::{Ask, Asked, ClientContext, Load, Outcome, RECONNECTS, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
@@ -48,6 +48,8 @@ pub const ROW: Row = Row {
         ("transactional", "0", "percentage of commits in a transaction"),
         ("lists", "false", "commit all assigned partitions in one request"),
         LOSES,
+        STALLS,
+        RECONNECTS,
     ],
     make,
     draw,
@@ -96,6 +98,8 @@ struct Member {
     waits_since: Option<Nanos>,
     membership: Membership,
     losses: Losses,
+    stalls: Stalls,
+    keeps_connections: bool,
     /// Of a static member: the join that gave it its ID, and whether that is in flight.
     claim: (usize, bool),
     committer: Committer,
@@ -134,6 +138,8 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         settles: params.time("settles")?,
         waits_since: None,
         losses: Losses::read(params)?,
+        stalls: Stalls::read(params)?,
+        keeps_connections: super::keeps_connections(params)?,
         membership: Membership::default(),
         claim: (0, false),
         committer: Committer::default(),
@@ -156,8 +162,9 @@ fn draw(chance: &mut Chance) -> String {
     let (transactional, lists) = (chance.pick(&[0, 0, 30]), chance.odds(1, 2));
     format!(
         "group = {group}\nsession = \"{session}\"\nrebalance = \"{rebalance}\"\n\
-         static = {is_static}\ntransactional = {transactional}\nlists = {lists}\n"
-    )
+         static = {is_static}\ntransactional = {transactional}\nlists = {lists}\nstalls = {}\n",
+        chance.pick(&[0, 0, 3])
+    ) + &super::draw_reconnects(chance)
 }
 
 impl Load for Member {
@@ -175,7 +182,10 @@ impl Load for Member {
         if self.act.is_some() || ctx.now < self.sleeps_until {
             return; // slower than the rate that was asked for
         }
+        let is_stalled =
+            self.settles.is_none() && self.stalls.sample(ctx, self.rebalance_ms as u64);
         let act = match ctx.chance.below(24) {
+            _ if is_stalled => Act::Beat,
             0 => Act::Leave,
             1 | 2 if self.settles.is_some() => Act::Beat,
             1 => {
@@ -260,6 +270,11 @@ impl Load for Member {
                     self.membership.confirm(ctx, asked, self.group, &self.id);
                     self.lease(ctx)?;
                 }
+                if heard.error_code == 27 && self.stalls.lasts(ctx.now) {
+                    // Only the application's thread joins.
+                    self.act = None;
+                    return Ok(Outcome::Refused(27));
+                }
                 self.done(ctx, asked, heard.error_code)
             }
             _ => {
@@ -285,6 +300,10 @@ impl Load for Member {
         self.membership.disconnect();
         self.committer.lost(ctx);
         self.commits.clear(); // they may have been taken, and may be yet
+    }
+
+    fn keeps_connections(&self) -> bool {
+        self.keeps_connections
     }
 
     fn is_finished(&self) -> bool {

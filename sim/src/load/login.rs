@@ -11,7 +11,6 @@ use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
 use crate::ledger::access::{ACCESS, ALICE, BOB, NAMES, PASSWORD, PASSWORDS, QUOTA};
-use crate::ledger::{Ledger, TopicNo};
 use crate::routing::Destination;
 use crate::scenario::{BadInput, Params};
 use base64::Engine;
@@ -44,10 +43,12 @@ pub(super) const SETTINGS: &[(&str, &str)] = &[
     ("connections.max.reauth.ms", "500"),
 ];
 
-const PRODUCE: i16 = 0;
 const AUTHENTICATION_FAILED: i16 = 58;
 /// Covers the delay of a failed authentication, and the longest throttle time that it waits for.
 const PATIENCE_MS: u64 = 500;
+/// The most debt that reconnecting can run up: one quota window in advance, and a request of 2 s
+/// from each of 25 connections that were open before.
+const THROTTLE_MS_MAX: u64 = 60_000;
 const CLIENT_FIRST: &str = "n=alice,r=nonce";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -77,10 +78,6 @@ struct Login {
     authenticated: Nanos,
     /// After a throttled response, the broker serves nothing on this connection before then.
     muted_until: Nanos,
-    has_produced: bool,
-    /// The wall clock, in ms, at which the request in flight was sent, if it is the connection's
-    /// first Produce.
-    first_produce_ms: Option<i64>,
 }
 
 fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
@@ -202,6 +199,8 @@ impl Login {
             "was served after the session had expired"
         } else if throttle_ms > 0 && !(self.is_scram && ledger.presence(QUOTA, within).0) {
             "was throttled without a quota"
+        } else if throttle_ms > THROTTLE_MS_MAX {
+            "shows that reconnecting evades the quota"
         } else {
             self.muted_until = asked.at + ledger.soonest(throttle_ms);
             // A new connection is not muted.
@@ -236,8 +235,6 @@ impl Load for Login {
         let mut ask = self.request(ctx, self.wanted.filter(|_| !self.is_asking)?)?;
         // The session belongs to the connection to the bootstrap node.
         (self.is_asking, ask.to) = (true, Destination::Any);
-        let is_first = ask.asked.key == PRODUCE && !std::mem::replace(&mut self.has_produced, true);
-        self.first_produce_ms = is_first.then_some(ctx.wall_ms);
         ask.asked.patience = ctx.ledger.latest(PATIENCE_MS);
         Some(ask)
     }
@@ -268,17 +265,11 @@ impl Load for Login {
 
     fn lost(&mut self, ctx: &mut ClientContext<'_>) {
         ctx.ledger.tally.unknown += u64::from(std::mem::take(&mut self.is_asking));
-        (self.stage, self.muted_until, self.has_produced) = (Stage::Handshake, 0, false);
+        (self.stage, self.muted_until) = (Stage::Handshake, 0);
     }
 
     fn is_finished(&self) -> bool {
         self.wanted.is_none()
-    }
-
-    /// A connection's first Produce waits until the user's earlier ones are within the quota.
-    fn is_due(&self, ledger: &Ledger, _: TopicNo, asked: &Asked, now: Nanos) -> bool {
-        let has_quota = |sent| self.is_scram && ledger.presence(QUOTA, (sent, i64::MAX)).0;
-        now >= asked.at + 2 * asked.patience && !self.first_produce_ms.is_some_and(has_quota)
     }
 
     fn listener(&self) -> u8 {

@@ -47,6 +47,40 @@ impl Losses {
     }
 }
 
+/// The parameter of members that can do without faults of their own.
+pub const STEADY: Parameter =
+    ("steady", "false", "never crash, pause or stall, acknowledge at once, and seldom leave");
+
+/// The parameter of [`Stalls`].
+pub const STALLS: Parameter =
+    ("stalls", "0", "percentage of operations after which only heartbeats go on for a while");
+
+/// An application that does not poll for about its rebalance timeout. Its client still sends
+/// heartbeats, but commits, revokes and rejoins only afterwards.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Stalls {
+    percent: u64,
+    until: Nanos,
+}
+
+impl Stalls {
+    pub fn read(params: &Params<'_>) -> Result<Stalls, BadInput> {
+        Ok(Stalls { percent: params.number("stalls", 0..101)?.unwrap_or(0), until: 0 })
+    }
+
+    /// An operation begins. Returns whether it must be a heartbeat.
+    pub fn sample(&mut self, ctx: &mut ClientContext<'_>, timeout_ms: u64) -> bool {
+        if !self.lasts(ctx.now) && ctx.happens(self.percent) {
+            self.until = ctx.now + (timeout_ms / 2 + ctx.chance.below(timeout_ms + 1)) * MS;
+        }
+        self.lasts(ctx.now)
+    }
+
+    pub fn lasts(&self, now: Nanos) -> bool {
+        now < self.until
+    }
+}
+
 /// The membership of one member ID.
 #[derive(Clone, Debug, Default)]
 pub struct Membership {

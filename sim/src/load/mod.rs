@@ -6,6 +6,8 @@
 //! yet answered; **classify** reads an answer as success, definite failure or unknown; and **predict** is what it then
 //! tells the [`Ledger`]: what must be seen from now on, what must never be, what may be. Whether it is seen is
 //! for the checks to say.
+//!
+//! `README.md` in this directory lists the habits of real clients, and the loads that have them.
 
 pub(crate) mod access;
 mod backups;
@@ -93,6 +95,14 @@ pub trait Load: fmt::Debug + Send + Sync {
     ) -> Result<Outcome, Failure>;
     /// The connection is gone, and with it every answer that was still to come.
     fn lost(&mut self, ctx: &mut ClientContext<'_>);
+    /// Whether it keeps its connections after a retriable error, and judges the responses behind it.
+    fn keeps_connections(&self) -> bool {
+        false
+    }
+    /// It has kept them, and has every response.
+    fn retry(&mut self, ctx: &mut ClientContext<'_>) {
+        self.lost(ctx);
+    }
     /// Whether nothing that was sampled is still without an answer.
     fn is_finished(&self) -> bool;
     /// Whether it expects that no other workload sets topic configs.
@@ -357,6 +367,18 @@ impl Spec {
         n < self.operations_max
             && self.only.as_ref().is_none_or(|only| only.binary_search(&n).is_ok())
     }
+}
+
+/// The parameter of loads that implement [`Load::keeps_connections`].
+const RECONNECTS: Parameter =
+    ("reconnects", "true", "close the connections after a retriable error");
+
+fn keeps_connections(params: &Params<'_>) -> Result<bool, BadInput> {
+    Ok(params.flag("reconnects")? == Some(false))
+}
+
+fn draw_reconnects(chance: &mut Chance) -> String {
+    format!("reconnects = {}\n", chance.odds(1, 2))
 }
 
 /// For loads without parameters of their own.

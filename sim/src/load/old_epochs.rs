@@ -4,7 +4,7 @@
 
 use super::single::Single;
 use super::tenure::Tenure;
-use super::transactional::{PATIENCE, ask_coordinator, is_shut_out, patient};
+use super::transactional::{PATIENCE, ask_coordinator, is_invalid_state, is_shut_out, patient};
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, no_parameters, wire};
 use crate::failure::Failure;
 use crate::ledger::Part;
@@ -201,7 +201,7 @@ impl Load for Restarts {
         if code == 0 && !is_fenced {
             return Ok(Outcome::Success);
         }
-        if is_fenced && is_shut_out(code) {
+        if is_fenced && is_shut_out(code) && !is_invalid_state(code) {
             return Ok(Outcome::Refused(code));
         }
         let is_damaged = self.tenure.is_damaged(ctx.ledger);

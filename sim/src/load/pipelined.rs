@@ -3,17 +3,21 @@
 //!
 //! Some transactions commit offsets. Some are abandoned, and an operator aborts them in one
 //! partition. After some, DeleteRecords moves the log start offset into their records.
+//!
+//! With `adds_lazily`, AddPartitionsToTxn is pipelined with the batches of the partitions before.
 
 mod batches;
 mod requests;
 
 use super::committed::committed;
 use super::tenure::Tenure;
-use super::transactional::{PATIENCE, fetched, is_shut_out, patient};
-use super::{Ask, Asked, ClientContext, Load, Outcome, Row};
+use super::transactional::{
+    ADDS_LAZILY, Habits, PATIENCE, STALLS, STEADY, fetched, is_shut_out, patient,
+};
+use super::{Ask, Asked, ClientContext, Load, Outcome, RECONNECTS, Row};
 use crate::chance::Chance;
 use crate::failure::Failure;
-use crate::heap::{MS, SECOND};
+use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::groups::{GroupPart, TRANSACTIONS};
 use crate::ledger::transactions::LogName;
 use crate::scenario::{BadInput, Params};
@@ -32,6 +36,10 @@ pub const ROW: Row = Row {
         ("expires", "\"3s\"", "transaction timeout"),
         ("own_epochs", "true", "use transaction protocol version 2 (KIP-890)"),
         ("trims", "10", "percentage of transactions that DeleteRecords cuts into"),
+        ADDS_LAZILY,
+        STALLS,
+        STEADY,
+        RECONNECTS,
     ],
     make,
     draw,
@@ -68,6 +76,12 @@ struct Pipelined {
     timeout_ms: i32,
     own_epochs: bool,
     trims_percent: u64,
+    habits: Habits,
+    /// For how long it stalls once the transaction's batches are acknowledged, and then until when.
+    stall: Option<Nanos>,
+    asleep_until: Option<Nanos>,
+    /// Whether a request has failed whose successors are still in flight.
+    has_failed: bool,
     /// What is left to do; a step stays until it succeeds.
     script: VecDeque<Step>,
     /// Whether a request other than Produce is in flight.
@@ -89,6 +103,7 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         timeout_ms: (params.time("expires")?.unwrap_or(3 * SECOND) / MS) as i32,
         own_epochs: params.flag("own_epochs")?.unwrap_or(true),
         trims_percent: params.number("trims", 0..101)?.unwrap_or(10),
+        habits: Habits::read(params)?,
         ..Pipelined::default()
     }))
 }
@@ -97,6 +112,7 @@ fn draw(chance: &mut Chance) -> String {
     let (expires, own_epochs) = (chance.pick(&["500ms", "3s", "3s"]), chance.odds(2, 3));
     let trims = chance.pick(&[0, 10, 50]);
     format!("expires = \"{expires}\"\nown_epochs = {own_epochs}\ntrims = {trims}\n")
+        + &Habits::draw(chance, expires)
 }
 
 fn topic(index: usize) -> String {
@@ -122,6 +138,7 @@ impl Load for Pipelined {
     }
 
     fn sample(&mut self, ctx: &mut ClientContext<'_>) {
+        self.asleep_until = self.asleep_until.filter(|until| ctx.now < *until);
         if !self.script.is_empty() {
             return;
         }
@@ -132,13 +149,16 @@ impl Load for Pipelined {
             script.extend([0, 1].map(Step::FindCoordinator));
         }
         self.number += 1;
-        self.batches.draw(ctx.chance);
+        let adds_lazily = self.habits.adds_lazily && !self.own_epochs;
+        self.batches.draw(ctx.chance, adds_lazily);
+        self.stall = self.habits.stall(ctx, self.timeout_ms);
         self.commits.clear();
         // Before version 2, only a new epoch fences the delayed requests of the last transaction.
         if self.producer.is_none() || self.has_lost && !self.own_epochs {
             script.push_back(Step::Init);
         }
-        script.extend([Step::AddPartitions, Step::Produce]);
+        script.extend((!adds_lazily).then_some(Step::AddPartitions));
+        script.push_back(Step::Produce);
         if ctx.chance.odds(1, 3) {
             script.extend([Step::AddOffsets, Step::CommitOffsets]);
         }
@@ -146,7 +166,7 @@ impl Load for Pipelined {
             !self.own_epochs || !matches!(step, Step::AddPartitions | Step::AddOffsets)
         });
         script.push_back(match ctx.chance.below(12) {
-            0 => Step::DescribeProducers,
+            0 if !self.habits.is_steady => Step::DescribeProducers,
             n => Step::End { commits: n > 4 },
         });
         if ctx.happens(self.trims_percent) {
@@ -155,7 +175,8 @@ impl Load for Pipelined {
     }
 
     fn send(&mut self, ctx: &mut ClientContext<'_>) -> Option<Ask> {
-        let step = *self.script.front().filter(|_| !self.is_asking)?;
+        let step =
+            *self.script.front().filter(|_| !self.is_asking && self.asleep_until.is_none())?;
         self.is_asking = step != Step::Produce;
         Some(patient(self.request(ctx, step)?, PATIENCE))
     }
@@ -169,6 +190,11 @@ impl Load for Pipelined {
         self.is_asking = false;
         let step = *self.script.front().expect("a request was sent");
         let code = match step {
+            Step::Produce if asked.key != ProduceRequest::API_KEY => {
+                let code = self.response(ctx, Step::AddPartitions, asked, body)?;
+                self.batches.on_added(code == 0);
+                code
+            }
             Step::Produce => self.batches.classify(ctx, self.number, asked, body)?,
             Step::Read => self.read(ctx, asked, body)?,
             _ => self.response(ctx, step, asked, body)?,
@@ -176,8 +202,10 @@ impl Load for Pipelined {
         if code != 0 {
             return self.failed(ctx, asked, code);
         }
-        if asked.key != ProduceRequest::API_KEY || self.batches.are_acked() {
+        if step != Step::Produce || self.batches.are_acked() {
             self.script.pop_front();
+            let stall = self.stall.take_if(|_| step == Step::Produce);
+            self.asleep_until = stall.map(|time| ctx.now + time);
         }
         Ok(if self.script.is_empty() { Outcome::Success } else { Outcome::Step })
     }
@@ -185,12 +213,16 @@ impl Load for Pipelined {
     fn lost(&mut self, ctx: &mut ClientContext<'_>) {
         let in_flight = self.batches.lost() + usize::from(std::mem::take(&mut self.is_asking));
         ctx.ledger.tally.unknown += in_flight as u64;
-        self.has_lost = true;
+        (self.has_lost, self.has_failed) = (true, false);
         self.tenure.lost(ctx);
     }
 
+    fn keeps_connections(&self) -> bool {
+        self.habits.keeps_connections && !self.script.is_empty()
+    }
+
     fn is_finished(&self) -> bool {
-        self.script.is_empty()
+        self.script.is_empty() || self.asleep_until.is_some()
     }
 }
 
@@ -209,12 +241,17 @@ impl Pipelined {
         let step = self.script[0];
         let is_setup = matches!(step, Step::CreateTopic(_) | Step::FindCoordinator(_));
         let is_damaged = self.is_damaged(ctx);
+        let is_flipped = ctx.ledger.causes.flipped.iter().any(|(client, _)| *client == ctx.client);
+        let may_overtake = is_flipped || self.batches.is_misrouted;
         let is_reordered = code == OUT_OF_ORDER_SEQUENCE
-            && (self.batches.may_be_overtaken() || ctx.ledger.may_have_expired_producers(ctx.now));
+            && (may_overtake && self.batches.may_be_overtaken()
+                || ctx.ledger.may_have_expired_producers(ctx.now));
+        let follows_failure = std::mem::replace(&mut self.has_failed, true);
         match code {
             _ if is_setup => return Ok(Outcome::Unknown(code)),
             _ if ctx.ledger.tolerates("any error after corruption", is_damaged) => {}
             _ if ctx.is_passing(asked, code) => return Ok(Outcome::Unknown(code)),
+            OUT_OF_ORDER_SEQUENCE if follows_failure => return Ok(Outcome::Unknown(code)),
             _ if is_shut_out(code) => self.tenure.fenced(ctx, asked, code)?,
             _ if ctx.ledger.tolerates("a producer's first batch was overtaken", is_reordered) => {}
             _ => return Err(wrong(format!("{step:?} returned error {code}: {self:?}"))),

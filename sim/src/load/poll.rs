@@ -8,7 +8,7 @@
 //! Parameters: `wait` ("5ms"), how long the broker may wait for data; `session` (true), whether it
 //! uses sessions.
 
-use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
+use super::{Ask, Asked, ClientContext, Load, Outcome, RECONNECTS, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
@@ -31,6 +31,7 @@ pub const ROW: Row = Row {
     parameters: &[
         ("wait", "\"5ms\"", "fetch.max.wait.ms"),
         ("session", "true", "use fetch sessions"),
+        RECONNECTS,
     ],
     make,
     draw,
@@ -45,6 +46,7 @@ const UNKNOWN_EPOCH: i16 = 75;
 struct Poll {
     wait_ms: i32,
     uses_sessions: bool,
+    keeps_connections: bool,
     /// Whether it wants to fetch.
     wants: bool,
     /// Where it goes on, by partition.
@@ -75,6 +77,7 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     Ok(Arc::new(Poll {
         wait_ms: wait_ms as i32,
         uses_sessions,
+        keeps_connections: super::keeps_connections(params)?,
         wants: false,
         positions: BTreeMap::new(),
         paused: BTreeSet::new(),
@@ -92,6 +95,7 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
 fn draw(chance: &mut Chance) -> String {
     let wait = chance.pick(&["0ms", "5ms", "500ms", "10s"]);
     format!("wait = \"{wait}\"\nsession = {}\n", chance.odds(3, 4))
+        + &super::draw_reconnects(chance)
 }
 
 impl Load for Poll {
@@ -189,6 +193,13 @@ impl Load for Poll {
         self.session.1 = 0;
         self.told.clear();
     }
+
+    fn keeps_connections(&self) -> bool {
+        self.keeps_connections
+    }
+
+    /// Its session outlives the error of a partition.
+    fn retry(&mut self, _: &mut ClientContext<'_>) {}
 
     fn is_finished(&self) -> bool {
         !self.wants

@@ -19,13 +19,16 @@
 //! With `sequence`, the sequences of a new producer id begin there, as those of an application that
 //! has run for months; they wrap at 2^31.
 //!
+//! Without `reconnects`, it judges the responses behind an error, retries one batch of a partition
+//! at a time, and refreshes its metadata while batches are in flight, as Java's producer does.
+//!
 //! Parameters: `sequence` (0), `header` ("honest"), `within` ("30s", after which a broker whose
 //! disk hangs answers that time is up), `asides` (0), `anew` (0), `stray` (0), `jitter` ("0ms", how
 //! far back timestamps lie), `idempotent` (true), `retries` (true), `in_flight` (5), `records`
 //! ("1..4" in a batch), `bytes` ("0..100" in a value), `backlog` (64 batches that wait; beyond it
 //! operations are not begun).
 
-use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
+use super::{Ask, Asked, ClientContext, Load, Outcome, RECONNECTS, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::MS;
@@ -63,6 +66,7 @@ pub const ROW: Row = Row {
         ("stray", "0", "give one in N batches an invalid timestamp"),
         ("asides", "0", "pipeline another request after one in N batches"),
         ("anew", "0", "get a new producer ID after about N batches"),
+        RECONNECTS,
     ],
     make,
     draw,
@@ -108,6 +112,9 @@ struct Produce {
     /// Where nothing was acknowledged yet, what was in flight behind a batch that did not arrive whole was taken as the first: only
     /// another producer id helps.
     overtaken: bool,
+    keeps_connections: bool,
+    /// Where a batch has failed whose successors are still in flight.
+    failed: [bool; PARTITIONS_MAX],
     topic_name: Str,
     /// Memory for values.
     value: Vec<u8>,
@@ -140,8 +147,14 @@ struct Batch {
     /// In flight with a sequence behind a gap: must be refused.
     stale: bool,
     sends: u32,
-    /// Whether its first attempt met a full disk or the wrong leader.
-    was_turned_away: bool,
+    /// Whether it was first sent before its partition had acknowledged anything of its producer ID.
+    is_early: bool,
+    /// Whether it was last sent behind another batch of its partition.
+    is_behind: bool,
+    /// The leader that it was last sent to, once that is looked up.
+    leader: Option<u32>,
+    /// Whether a later batch may have gone to another broker in a way that real clients avoid.
+    is_misrouted: bool,
 }
 
 /// What a record of this load has besides the rest of its value: its number, lengths and times. Far more than there is, so that the
@@ -197,6 +210,8 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         sequence,
         known: [false; PARTITIONS_MAX],
         overtaken: false,
+        keeps_connections: super::keeps_connections(params)?,
+        failed: [false; PARTITIONS_MAX],
         topic_name: Str::EMPTY,
         value: Vec::new(),
     }))
@@ -218,7 +233,7 @@ fn draw(chance: &mut Chance) -> String {
     format!(
         "sequence = {sequence}\nheader = \"{header}\"\nwithin = \"{within}\"\nasides = {asides}\nanew = {anew}\nstray = {stray}\njitter = \"{jitter}\"\nidempotent = {idempotent}\nretries = {retries}\nin_flight = {in_flight}\nrecords = \"{records}\"\n\
          bytes = \"{bytes}\"\n"
-    )
+    ) + &super::draw_reconnects(chance)
 }
 
 impl Load for Produce {
@@ -264,7 +279,10 @@ impl Load for Produce {
             doubtful: false,
             stale: false,
             sends: 0,
-            was_turned_away: false,
+            is_early: false,
+            is_behind: false,
+            leader: None,
+            is_misrouted: false,
         };
         for (n, id) in ids.iter().enumerate() {
             ctx.ledger.date(*id, batch.time(n), ctx.wall_ms);
@@ -273,9 +291,10 @@ impl Load for Produce {
     }
 
     fn send(&mut self, ctx: &mut ClientContext<'_>) -> Option<Ask> {
+        self.note_routes(ctx);
         if self.leaving && self.is_answered() {
             self.leaving = false;
-            self.begin_anew(ctx, 0);
+            self.begin_anew(ctx, 0, self.sequence);
         }
         if self.idempotent && self.producer.is_none() {
             return (!std::mem::replace(&mut self.asking, true)).then(|| ask_producer_id(ctx));
@@ -299,8 +318,24 @@ impl Load for Produce {
             return None;
         }
         let (producer, idempotent, header) = (self.producer, self.idempotent, self.header);
-        let batch = self.batches.get_mut(self.in_flight)?;
+        let part = self.batches.get(self.in_flight)?.part;
+        let ahead = self.batches.iter().take(self.in_flight).filter(|batch| batch.part == part);
+        let (sends_ahead, is_known) =
+            (ahead.map(|batch| batch.sends).max(), self.known[part.partition as usize]);
+        if self.keeps_connections
+            && idempotent
+            && let Some(sends) = sends_ahead
+        {
+            if sends > 1 {
+                return None;
+            }
+            if ctx.ledger.is_cluster && ctx.chance.odds(1, if is_known { 20 } else { 2 }) {
+                ctx.routes.invalidate();
+            }
+        }
+        let batch = &mut self.batches[self.in_flight];
         batch.sends += 1;
+        (batch.is_behind, batch.leader) = (sends_ahead.is_some(), None);
         let value = &mut self.value;
         if batch.bytes.is_none() {
             let mut builder = BatchBuilder::new(batch.codec);
@@ -325,7 +360,7 @@ impl Load for Produce {
             ctx.ledger.head(batch.first, count, header_ms);
             ctx.ledger.weigh(batch.first, bytes.len());
             ctx.ledger.weigh_opened(batch.first, batch.bytes_max());
-            batch.bytes = Some(bytes);
+            (batch.bytes, batch.is_early) = (Some(bytes), !is_known);
         }
         let bytes = batch.bytes.as_ref().expect("made above");
         let (name, partition) = (self.topic_name.clone(), batch.part.partition);
@@ -374,9 +409,14 @@ impl Load for Produce {
         let sent = self.held.len() + self.in_flight;
         self.held.drain(..).rev().for_each(|batch| self.batches.push_front(batch));
         if astray {
-            self.begin_anew(ctx, sent);
+            // A new leader has any other first sequence retried, which makes its batch doubtful.
+            self.begin_anew(ctx, sent, if ctx.ledger.is_cluster { 0 } else { self.sequence });
         }
-        self.in_flight = 0;
+        (self.in_flight, self.failed) = (0, [false; PARTITIONS_MAX]);
+    }
+
+    fn keeps_connections(&self) -> bool {
+        self.keeps_connections
     }
 
     fn is_finished(&self) -> bool {
@@ -409,9 +449,13 @@ impl Produce {
     ) -> Result<Outcome, Failure> {
         let answer = wire::produced(answer, asked.version)?;
         self.timeouts += u32::from(answer.error_code == 7);
-        let batch = self.batches.front_mut().expect("answers come in order");
-        batch.was_turned_away |= batch.sends == 1 && matches!(answer.error_code, 6 | 56);
-        let batch = &self.batches[0];
+        let batch = self.batches.front().expect("answers come in order");
+        // Its predecessor has failed, or has gone to a broker that was elected later.
+        let may_leave_gap = self.failed[batch.part.partition as usize]
+            || self.keeps_connections
+                && batch.is_behind
+                && ctx.ledger.causes.failover_at >= asked.at;
+        let is_first = self.keeps_connections && batch.is_early;
         // What was acknowledged before it was durable may be gone, and with it what is known of the producer.
         let forgotten = (batch.stale || answer.error_code == 45)
             && (ctx.ledger.may_have_lost(ctx.client, batch.part)
@@ -452,25 +496,21 @@ impl Produce {
                 self.in_flight -= 1;
                 return Ok(Outcome::Step);
             }
+            45 if self.idempotent && may_leave_gap => return Ok(self.retry_later(ctx, 45)),
             // What was in flight came first; or what a batch that is damaged or gone said of its producer's sequences is gone with it. A
             // new producer id is needed.
-            45 if self.idempotent && (!known || ctx.ledger.has_damage(batch.part)) => {
-                let has_cause = forgotten
-                    || ctx.ledger.has_damage(batch.part)
-                    || !ctx.ledger.causes.flipped.is_empty()
-                    || !self.retries
-                    || !batch.was_turned_away
-                    || batch.sends > 2;
-                if !ctx.ledger.tolerates("a producer's first batch was overtaken", has_cause) {
-                    let what = format!("{:?} was overtaken before its first retry", batch.first);
+            45 if self.idempotent && (!known || is_first || ctx.ledger.has_damage(batch.part)) => {
+                let Some(cause) = self.gap_cause(ctx, batch, forgotten) else {
+                    let what = format!("{:?} was overtaken without a cause", batch.first);
                     return Err(Failure::new("idempotence", what));
-                }
+                };
+                ctx.ledger.tolerates(cause, true);
                 self.overtaken = true;
-                return Ok(Outcome::Unknown(45));
+                return Ok(self.retry_later(ctx, 45));
             }
             // Damaged on its way, not leader, timed out, storage error: trying again is harmless to who may try again.
-            code @ (2 | 6 | 7 | 56) => return Ok(Outcome::Unknown(code)),
-            code if ctx.is_retriable(asked, code) => return Ok(Outcome::Unknown(code)),
+            code @ (2 | 6 | 7 | 56) => return Ok(self.retry_later(ctx, code)),
+            code if ctx.is_retriable(asked, code) => return Ok(self.retry_later(ctx, code)),
             // Too large, bad timestamp, bad record, or the topic is not there: never appended.
             code @ (3 | 10 | 32 | 87) if may_refuse => {
                 // What refuses this copy says nothing of an earlier one: not even a stray timestamp matters to a topic that
@@ -480,8 +520,7 @@ impl Produce {
                 } else if self.idempotent {
                     // The sequence may or may not have a gap there: only another producer id is sure.
                     ids.for_each(|id| ctx.ledger.may_repeat(id));
-                    self.batches.pop_front();
-                    self.in_flight -= 1;
+                    self.take_failed();
                     self.overtaken = true;
                     return Ok(Outcome::Unknown(code));
                 }
@@ -503,6 +542,70 @@ impl Produce {
             self.close_gap(&batch);
         }
         Ok(outcome)
+    }
+
+    /// Takes the oldest batch in flight. What follows it may or may not be behind a gap.
+    fn take_failed(&mut self) -> Batch {
+        self.batches.iter_mut().take(self.in_flight).for_each(|batch| batch.doubtful = true);
+        let batch = self.batches.pop_front().expect("it has a response");
+        self.in_flight -= 1;
+        self.failed[batch.part.partition as usize] = true;
+        batch
+    }
+
+    /// The oldest batch in flight has got a retriable error.
+    fn retry_later(&mut self, ctx: &mut ClientContext<'_>, code: i16) -> Outcome {
+        if self.keeps_connections {
+            let batch = self.take_failed();
+            ctx.ledger.tally.unknown += 1;
+            self.overtaken |= batch.stale;
+            self.held.extend(self.retries.then_some(batch));
+        }
+        Outcome::Unknown(code)
+    }
+
+    /// Real clients send nothing without a leader, and no retry before the batches ahead of it have
+    /// their responses. This one does the former, and with `reconnects` also the latter.
+    fn note_routes(&mut self, ctx: &ClientContext<'_>) {
+        let in_flight = if ctx.ledger.is_cluster { self.in_flight } else { 0 };
+        for batch in self.batches.iter_mut().take(in_flight).filter(|batch| batch.is_early) {
+            let leader = ctx.routes.last_leader(&self.topic_name, batch.part.partition);
+            batch.leader = batch.leader.or(leader);
+            batch.is_misrouted |=
+                leader.is_none() || !self.keeps_connections && batch.leader != leader;
+        }
+    }
+
+    /// Why a partition may have taken a later batch as its producer's first.
+    fn gap_cause(
+        &self,
+        ctx: &ClientContext<'_>,
+        batch: &Batch,
+        is_forgotten: bool,
+    ) -> Option<&'static str> {
+        let (ledger, topic) = (&*ctx.ledger, batch.part.topic);
+        let sent = ledger.of(batch.first).expect("its own record");
+        let within = (sent.sent_ms, ctx.wall_ms);
+        let is_set =
+            |key| ledger.configs.within((topic, key), within.0, within.1).any(|v| v.is_some());
+        let may_be_rejected = [10, 87]
+            .into_iter()
+            .any(|code| ledger.may_refuse(topic, code, sent.bytes.into(), within))
+            || ledger.may_outgrow(topic, batch.bytes_max(), within)
+            || is_set("message.timestamp.before.max.ms")
+            || ledger.ahead_ms + ledger.behind_ms > 0;
+        if is_forgotten || ledger.has_damage(batch.part) {
+            Some("a sequence gap after the loss or expiry of a producer's state")
+        } else if ledger.causes.flipped.iter().any(|(client, _)| *client == ctx.client) {
+            Some("a first batch that was overtaken after a bit flip")
+        } else if !self.retries {
+            Some("a sequence gap after a batch that was not retried")
+        } else if batch.is_misrouted {
+            Some("a first batch that was overtaken on another route")
+        } else {
+            (batch.doubtful && may_be_rejected)
+                .then_some("a first batch that was overtaken after a rejection that was lost")
+        }
     }
 
     /// A batch will never be there: those behind it move up.
@@ -533,9 +636,9 @@ impl Produce {
 
     /// The connection broke while sequences with a gap were in flight: what of them arrives when, nobody knows. So a new producer id
     /// is asked for, and what was sent before and is sent again may be there twice.
-    fn begin_anew(&mut self, ctx: &mut ClientContext<'_>, sent: usize) {
+    fn begin_anew(&mut self, ctx: &mut ClientContext<'_>, sent: usize, sequence: i32) {
         self.producer = None;
-        (self.sequences, self.known) = ([self.sequence; PARTITIONS_MAX], [false; PARTITIONS_MAX]);
+        (self.sequences, self.known) = ([sequence; PARTITIONS_MAX], [false; PARTITIONS_MAX]);
         for (n, batch) in self.batches.iter_mut().enumerate() {
             if n < sent || batch.bytes.is_some() {
                 let ids = (0..batch.lens.len() as u64).map(|n| RecordId(batch.first.0 + n));
@@ -551,7 +654,7 @@ impl Produce {
             let next = &mut self.sequences[batch.part.partition as usize];
             batch.sequence = *next;
             *next = later(*next, batch.lens.len() as i32);
-            (batch.stale, batch.bytes) = (false, None);
+            (batch.stale, batch.is_misrouted, batch.bytes) = (false, false, None);
         }
     }
 }

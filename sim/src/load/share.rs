@@ -8,8 +8,8 @@ mod growth;
 pub(crate) mod requests;
 mod session;
 
-use super::membership::{LOSES, Losses, Membership};
-use super::{Ask, Asked, ClientContext, Load, Outcome, Row, unclean, wire};
+use super::membership::{LOSES, Losses, Membership, STEADY};
+use super::{Ask, Asked, ClientContext, Load, Outcome, RECONNECTS, Row, unclean, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
@@ -46,6 +46,8 @@ pub const ROW: Row = Row {
         ("releases", "15", "percentage of records that are released"),
         ("breaks", "false", "all members leave regularly, so that offsets can be reset"),
         LOSES,
+        STEADY,
+        RECONNECTS,
     ],
     make,
     draw,
@@ -88,6 +90,10 @@ struct Member {
     /// Without the scenario's topic.
     settings: Settings,
     takes_breaks: bool,
+    is_steady: bool,
+    keeps_connections: bool,
+    /// Whether its last response belongs to a share session, which ends with its connection.
+    is_in_session: bool,
     /// The rest of the current operation.
     plan: VecDeque<Step>,
     is_asking: bool,
@@ -129,7 +135,16 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     let sessions = Sessions::new(&group, params.number("releases", 0..101)?.unwrap_or(15));
     let takes_breaks = params.flag("breaks")?.unwrap_or(false);
     let losses = Losses::read(params)?;
-    Ok(Arc::new(Member { group, settings, takes_breaks, sessions, losses, ..Member::default() }))
+    Ok(Arc::new(Member {
+        group,
+        settings,
+        takes_breaks,
+        sessions,
+        losses,
+        is_steady: params.flag("steady")?.unwrap_or(false),
+        keeps_connections: super::keeps_connections(params)?,
+        ..Member::default()
+    }))
 }
 
 fn draw(chance: &mut Chance) -> String {
@@ -151,7 +166,7 @@ fn draw(chance: &mut Chance) -> String {
         chance.pick(&["0ms", "0ms", "0ms", "30ms", "200ms"]),
         chance.odds(1, 3),
         chance.pick(&["", "", "queue_codec = \"lz4\"\n", "queue_codec = \"snappy\"\n"]),
-    )
+    ) + &super::draw_reconnects(chance)
 }
 
 impl Member {
@@ -195,6 +210,7 @@ impl Member {
         let call = match ctx.chance.below(64) {
             _ if !ctx.ledger.has_propagated(configured_ms, ctx.wall_ms) => None,
             0 if self.epoch > 0 => return vec![Step::Leave],
+            1..4 if self.is_steady => Some(Call::Fetch),
             1 => return vec![Step::Vanish],
             2 | 3 => {
                 self.stalls_until = ctx.now + ctx.chance.below(2 * lock_ms.min(600)) * MS;
@@ -388,6 +404,7 @@ impl Load for Member {
         }
         self.is_asking = false;
         let step = self.plan.pop_front().expect("a request was sent");
+        self.is_in_session = matches!(step, Step::Call(_));
         let outcome = self.on_response(ctx, step, asked, body)?;
         if matches!(outcome, Outcome::Refused(_) | Outcome::Unknown(_)) {
             self.plan.clear();
@@ -407,6 +424,15 @@ impl Load for Member {
             self.plan.clear();
         }
         self.sessions.lost(ctx, self.lives);
+        self.leaders.clear();
+    }
+
+    fn keeps_connections(&self) -> bool {
+        self.keeps_connections && !self.is_in_session
+    }
+
+    /// Its sessions and locks outlive an error of the coordinator.
+    fn retry(&mut self, _: &mut ClientContext<'_>) {
         self.leaders.clear();
     }
 

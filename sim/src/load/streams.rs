@@ -6,9 +6,9 @@
 
 pub(crate) mod requests;
 
-use super::membership::{AWAY_MAX, LOSES, Losses, Membership};
+use super::membership::{AWAY_MAX, LOSES, Losses, Membership, STALLS, STEADY, Stalls};
 use super::single::Single;
-use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
+use super::{Ask, Asked, ClientContext, Load, Outcome, RECONNECTS, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
@@ -41,7 +41,11 @@ pub const ROW: Row = Row {
         ("static", "false", "use static membership"),
         ("converts", "false", "begin as a classic group with committed offsets"),
         ("missing", "false", "read a topic that does not exist, in a group of its own"),
+        ("rebalance", "\"1s\"", "rebalance timeout"),
         LOSES,
+        STALLS,
+        STEADY,
+        RECONNECTS,
     ],
     make,
     draw,
@@ -85,6 +89,10 @@ struct Member {
     stalls_until: Nanos,
     membership: Membership,
     losses: Losses,
+    stalls: Stalls,
+    rebalance_ms: u64,
+    is_steady: bool,
+    keeps_connections: bool,
     /// Its earlier member IDs.
     lives: u32,
     /// Whether an earlier ID may still hold its instance ID, or may yet take it.
@@ -113,6 +121,10 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         prelude: if converts { vec![Act::JoinClassic, Act::Commit] } else { Vec::new() },
         lacks_source,
         losses: Losses::read(params)?,
+        stalls: Stalls::read(params)?,
+        rebalance_ms: params.time("rebalance")?.map_or(SESSION_MS, |time| time / MS),
+        is_steady: params.flag("steady")?.unwrap_or(false),
+        keeps_connections: super::keeps_connections(params)?,
         ..Member::default()
     }))
 }
@@ -122,9 +134,10 @@ fn draw(chance: &mut Chance) -> String {
     let (group, missing) = (chance.below(2), chance.odds(1, 12));
     format!(
         "group = {group}\nstatic = {is_static}\nconverts = {converts}\nmissing = {missing}\n\
-         loses = {}\n",
-        chance.pick(&[0, 20])
-    )
+         loses = {}\nstalls = {}\n",
+        chance.pick(&[0, 20]),
+        chance.pick(&[0, 0, 3])
+    ) + &super::draw_reconnects(chance)
 }
 
 fn wrong(what: String) -> Failure {
@@ -134,6 +147,11 @@ fn wrong(what: String) -> Failure {
 impl Member {
     fn id(&self, ctx: &ClientContext<'_>) -> String {
         format!("member-{}-{}", ctx.client, self.lives)
+    }
+
+    /// The shortest timeout that may evict it.
+    fn timeout_ms(&self) -> u64 {
+        self.rebalance_ms.min(SESSION_MS)
     }
 
     fn instance(&self, ctx: &ClientContext<'_>) -> Option<Str> {
@@ -178,7 +196,7 @@ impl Member {
     }
 
     fn ask_heartbeat(&mut self, ctx: &mut ClientContext<'_>) -> Ask {
-        if ctx.chance.odds(3, 4) {
+        if self.is_steady || !self.stalls.lasts(ctx.now) && ctx.chance.odds(3, 4) {
             self.revoke(ctx);
         }
         let [active, standby] = &self.running;
@@ -196,6 +214,7 @@ impl Member {
             self.membership.join(ctx.now);
             let source = if self.lacks_source { "absent" } else { ctx.topic_name() }.to_owned();
             requests::introduce(&mut request, &source, ctx.client / 2);
+            request.rebalance_timeout_ms = self.rebalance_ms as i32;
             let (host, port) = (Str::of("host"), (ctx.client / 2) as u16 + 1);
             request.user_endpoint = Some(Endpoint { host, port, ..Default::default() });
             if !self.lacks_source {
@@ -269,7 +288,7 @@ impl Member {
         let is_idle = !owes && !self.has_reported && self.reported.as_ref() == Some(&self.running);
         self.membership.beat(ctx, asked, (group, self.epoch), is_idle);
         self.membership.confirm(ctx, asked, group, &id);
-        let until = self.membership.lease(ctx, SESSION_MS);
+        let until = self.membership.lease(ctx, self.timeout_ms());
         self.owned = self.parts(ctx);
         for part in &self.owned {
             ctx.ledger.groups.reads(*part, ctx.client, until, ctx.now).map_err(|failure| {
@@ -301,7 +320,7 @@ impl Member {
                     111 if self.has_predecessor => Some("an instance ID that was not released"),
                     _ => None,
                 };
-                self.membership.evicted(ctx, (asked, code), (group, SESSION_MS), other)?;
+                self.membership.evicted(ctx, (asked, code), (group, self.timeout_ms()), other)?;
                 self.restart(ctx);
             }
             _ => {
@@ -359,8 +378,11 @@ impl Load for Member {
         if !self.has_coordinator {
             return self.at_hand.want(Act::FindCoordinator);
         }
+        let timeout_ms = self.timeout_ms();
+        let is_stalled = !self.is_steady && self.stalls.sample(ctx, timeout_ms);
         let act = self.prelude.pop().unwrap_or_else(|| match ctx.chance.below(48) {
-            _ if self.epoch == 0 => Act::Heartbeat,
+            _ if self.epoch == 0 || is_stalled => Act::Heartbeat,
+            1..4 if self.is_steady => Act::Heartbeat,
             0 | 1 => Act::Leave,
             2 => {
                 self.restart(ctx);
@@ -487,6 +509,10 @@ impl Load for Member {
             self.reported = None;
             self.unanswered();
         }
+    }
+
+    fn keeps_connections(&self) -> bool {
+        self.keeps_connections
     }
 
     fn is_finished(&self) -> bool {

@@ -1,10 +1,13 @@
 //! A client's hold on a transactional ID, and the causes for which it may be fenced.
 
+use super::transactional::is_invalid_state;
 use super::{Asked, ClientContext};
 use crate::failure::Failure;
 use crate::heap::Nanos;
 use crate::ledger::Ledger;
 use sordini_wire::error::ErrorCode;
+use sordini_wire::message::Message;
+use sordini_wire::message::produce::ProduceRequest;
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
@@ -88,6 +91,13 @@ impl Tenure {
         asked: &Asked,
         code: i16,
     ) -> Result<(), Failure> {
+        // As in Kafka, a batch may be verified before the abort, and reach the log after it.
+        let may_race = asked.key == ProduceRequest::API_KEY && code == 48;
+        if is_invalid_state(code) && !may_race && !self.is_damaged(ctx.ledger) {
+            let (client, code) = (ctx.client, ErrorCode(code));
+            let what = format!("client {client} got {code} for {asked:?}, which is no fence");
+            return Err(Failure::new("transactions", what));
+        }
         let Some(cause) = self.abort_cause(ctx) else {
             let (client, code) = (ctx.client, ErrorCode(code));
             let what =

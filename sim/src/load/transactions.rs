@@ -10,6 +10,9 @@
 //! Where each transaction has an epoch of its own, a client may ask again for the end whose answer
 //! it lost, and go on. What it asked first may come after that.
 //!
+//! A client that `stalls` goes on as if nothing had happened. Once the coordinator has aborted its
+//! transaction, each request of that epoch must be fenced.
+//!
 //! Clients of a load write to the same partitions, so that open transactions of one stand before
 //! the records of another. No client may read a transaction that another one never meant to commit.
 //!
@@ -18,14 +21,16 @@
 //! `own_epochs` (true): each transaction has its own, and the broker adds partitions (KIP-890);
 //! `retention` (none), after which the topic deletes records, those of open transactions too.
 
+mod fencing;
 mod state;
 
 use super::committed::{committed, value};
 use super::tenure::Tenure;
 use super::transactional::{
-    PATIENCE, ask_coordinator, create_topic, fetched, is_shut_out, patient, retain_for, step,
+    ADDS_LAZILY, Habits, PATIENCE, STALLS, STEADY, ask_coordinator, create_topic, fetched,
+    is_shut_out, patient, retain_for, step,
 };
-use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
+use super::{Ask, Asked, ClientContext, Load, Outcome, RECONNECTS, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
@@ -40,9 +45,10 @@ use sordini_wire::message::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
 };
 use sordini_wire::message::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
+use sordini_wire::message::describe_transactions::DescribeTransactionsRequest;
 use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use sordini_wire::message::init_producer_id::InitProducerIdRequest;
 use sordini_wire::message::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use sordini_wire::message::produce::ProduceRequest;
 use sordini_wire::primitive::{Reader, Str, Uuid};
@@ -59,6 +65,11 @@ pub const ROW: Row = Row {
         ("patience", "\"6s\"", "extra timeout for requests that the broker may delay"),
         ("own_epochs", "true", "use transaction protocol version 2 (KIP-890)"),
         ("retention", "", "retention.ms of the topic"),
+        ("bumps", "false", "after an error, get a new epoch with the old one (KIP-360)"),
+        ADDS_LAZILY,
+        STALLS,
+        STEADY,
+        RECONNECTS,
     ],
     make,
     draw,
@@ -71,6 +82,12 @@ struct Transactor {
     patience: Nanos,
     own_epochs: bool,
     retention_ms: Option<u64>,
+    habits: Habits,
+    bumps: bool,
+    /// The last producer ID and epoch of its process, and when it had asked for them.
+    former: Option<((i64, i16), Nanos)>,
+    /// Whether an InitProducerId request may still arrive.
+    has_lost_init: bool,
     /// A partition whose log start offset it must look up before it reads on.
     out_of_range: Option<i32>,
     topic_there: bool,
@@ -84,7 +101,7 @@ struct Transactor {
     floors: BTreeMap<i32, i64>,
     number: u32,
     transaction: Option<Transaction>,
-    /// With `Some`, nobody is at work: its process died, and the next one comes then.
+    /// With `Some`, nobody is at work until then: its process has died or stalls.
     asleep_until: Option<Nanos>,
     tenure: Tenure,
 }
@@ -96,6 +113,8 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         patience: params.time("patience")?.unwrap_or(PATIENCE),
         own_epochs: params.flag("own_epochs")?.unwrap_or(true),
         retention_ms: params.time("retention")?.map(|time| time / MS),
+        habits: Habits::read(params)?,
+        bumps: params.flag("bumps")?.unwrap_or(false),
         ..Transactor::default()
     }))
 }
@@ -107,8 +126,9 @@ fn draw(chance: &mut Chance) -> String {
     let retention = chance.pick(&["", "", "retention = \"300ms\"\n"]);
     format!(
         "partitions = {partitions}\nexpires = \"{expires}\"\npatience = \"{patience}\"\n\
-         own_epochs = {own_epochs}\n{retention}"
-    )
+         own_epochs = {own_epochs}\n{retention}bumps = {}\n",
+        chance.odds(1, 2)
+    ) + &Habits::draw(chance, expires)
 }
 
 impl Load for Transactor {
@@ -128,11 +148,13 @@ impl Load for Transactor {
             records: 1 + ctx.chance.below(3) as u8,
             sent: false,
         });
-        let writes = writes.collect();
+        let writes: Vec<Write> = writes.collect();
         let wish = match ctx.chance.below(12) {
-            0 => None,
+            0 if !self.habits.is_steady => None,
             n => Some(n > 3),
         };
+        let stall = self.habits.stall(ctx, self.timeout_ms);
+        let stall = stall.map(|time| (1 + ctx.chance.index(writes.len()), time));
         self.transaction = Some(Transaction {
             number: self.number,
             writes,
@@ -143,6 +165,10 @@ impl Load for Transactor {
             seen: BTreeMap::new(),
             look: None,
             again: false,
+            is_end_repeated: false,
+            stall,
+            describes: false,
+            is_aborted: false,
             is_trimmed: false,
         });
     }
@@ -170,10 +196,20 @@ impl Load for Transactor {
         if let End::Asked { commits } = transaction.end
             && std::mem::take(&mut transaction.again)
         {
+            transaction.is_end_repeated = true;
             return Some(self.ask_end(ctx, commits));
         }
         if !matches!(transaction.end, End::Open) {
             return Some(self.ask_records(ctx));
+        }
+        let sent = transaction.split_writes().0.len();
+        if let Some((_, time)) = transaction.stall.take_if(|(after, _)| *after <= sent) {
+            transaction.describes = ctx.chance.odds(1, 2);
+            (self.asked, self.asleep_until) = (false, Some(ctx.now + time));
+            return None;
+        }
+        if std::mem::take(&mut transaction.describes) {
+            return Some(self.ask_state(ctx));
         }
         if !transaction.added {
             return Some(self.ask_partitions(ctx));
@@ -189,7 +225,7 @@ impl Load for Transactor {
                 Some(commits) => Some(self.ask_end(ctx, commits)),
                 None => {
                     // The process dies, and another one comes sooner or later.
-                    (self.asked, self.producer) = (false, None);
+                    (self.asked, self.producer, self.former) = (false, None, None);
                     let ms = ctx.chance.below(2 * self.timeout_ms as u64);
                     self.asleep_until = Some(ctx.now + ms * MS);
                     None
@@ -221,6 +257,7 @@ impl Load for Transactor {
             AddPartitionsToTxnRequest::API_KEY => self.added(ctx, asked, answer),
             ProduceRequest::API_KEY => self.produced(ctx, asked, answer),
             EndTxnRequest::API_KEY => self.ended(ctx, asked, answer),
+            DescribeTransactionsRequest::API_KEY => self.described(ctx, asked, answer),
             ListOffsetsRequest::API_KEY => self.found_start(asked, answer),
             _ if asked.tag == LOOKS => self.looked(ctx, asked, answer),
             _ => self.read(ctx, asked, answer),
@@ -231,6 +268,7 @@ impl Load for Transactor {
         self.tenure.lost(ctx);
         if std::mem::take(&mut self.asked) {
             ctx.ledger.tally.unknown += 1;
+            self.has_lost_init |= self.coordinator_there && self.producer.is_none();
             let transaction = self.transaction.as_mut().filter(|_| self.producer.is_some());
             if let Some(transaction) = transaction
                 && self.own_epochs
@@ -243,6 +281,10 @@ impl Load for Transactor {
             // Whatever was under way arrives before the next identity is given out, or is refused.
             self.producer = None;
         }
+    }
+
+    fn keeps_connections(&self) -> bool {
+        self.habits.keeps_connections
     }
 
     fn is_finished(&self) -> bool {
@@ -279,38 +321,16 @@ impl Transactor {
             || ctx.ledger.tolerates("any error after corruption", is_damaged)
     }
 
-    fn ask_producer(&mut self, ctx: &mut ClientContext<'_>) -> Ask {
-        self.tenure.claim(ctx, &self.id(ctx), self.timeout_ms);
-        let request = InitProducerIdRequest {
-            transactional_id: Some(self.id(ctx)),
-            transaction_timeout_ms: self.timeout_ms,
-            ..Default::default()
-        };
-        let version = *ctx.chance.pick(&[1, 4, 5]);
-        patient(ctx.ask(&request, version, 0), self.patience)
-    }
-
-    fn shut_out(
-        &mut self,
-        ctx: &mut ClientContext<'_>,
-        asked: &Asked,
-        code: i16,
-    ) -> Result<(), Failure> {
-        self.producer = None;
-        // A partition that has lost a transaction's beginning no longer knows that it is open.
-        let is_damaged = ctx.ledger.is_topic_damaged(&self.topic());
-        match ctx.ledger.tolerates("any error after corruption", is_damaged) {
-            true => Ok(()),
-            false => self.tenure.fenced(ctx, asked, code),
-        }
-    }
-
     fn ask_partitions(&mut self, ctx: &mut ClientContext<'_>) -> Ask {
         let (topic_name, transactional_id) = (self.topic(), self.id(ctx));
         let transaction = self.transaction.as_mut().expect("the caller has looked");
         self.tenure.begin(ctx, transaction.number);
         let (id, epoch) = self.producer.expect("the caller has looked");
-        let partitions: BTreeSet<i32> = transaction.writes.iter().map(|w| w.partition).collect();
+        let writes = match self.habits.adds_lazily {
+            true => &transaction.split_writes().1[..1],
+            false => &transaction.writes[..],
+        };
+        let partitions: BTreeSet<i32> = writes.iter().map(|write| write.partition).collect();
         let topic = AddPartitionsToTxnTopic {
             name: topic_name,
             partitions: partitions.into_iter().collect(),
@@ -381,38 +401,6 @@ impl Transactor {
         ctx.ask(&request, 12, i64::from(partition))
     }
 
-    /// The client has an identity: whatever was open before is over.
-    fn named(
-        &mut self,
-        ctx: &mut ClientContext<'_>,
-        asked: &Asked,
-        answer: &mut Reader,
-    ) -> Result<Outcome, Failure> {
-        let named: InitProducerIdResponse = wire::decoded(answer, asked.version)?;
-        let producer = (named.producer_id, named.producer_epoch);
-        self.tenure.claimed(ctx, (named.error_code == 0).then_some(producer));
-        match named.error_code {
-            0 => {}
-            code if self.gives_up(ctx, asked, code) => {
-                return Ok(Outcome::Unknown(code));
-            }
-            code => return Err(wrong(format!("{} got no producer ID: {code}", ctx.client))),
-        }
-        self.producer = Some(producer);
-        self.sequences.clear();
-        let transaction = self.transaction.as_mut().expect("it asks for one");
-        transaction.end = match transaction.end {
-            End::Open if transaction.writes.iter().any(|write| write.sent) => {
-                End::Decided { commits: false }
-            }
-            End::Asked { commits: true } => End::Unknown,
-            End::Asked { commits: false } => End::Decided { commits: false },
-            known => known,
-        };
-        transaction.added = self.own_epochs;
-        Ok(Outcome::Step)
-    }
-
     fn added(
         &mut self,
         ctx: &mut ClientContext<'_>,
@@ -424,7 +412,10 @@ impl Transactor {
         let mut codes =
             partitions.flat_map(|t| &t.results_by_partition).map(|p| p.partition_error_code);
         match codes.find(|code| *code != 0) {
-            None => self.transaction.as_mut().expect("it asked").added = true,
+            None => {
+                self.require_open(ctx, asked)?;
+                self.transaction.as_mut().expect("it asked").added = true;
+            }
             Some(code) if is_shut_out(code) => {
                 self.shut_out(ctx, asked, code)?;
                 return Ok(Outcome::Unknown(code));
@@ -447,11 +438,16 @@ impl Transactor {
         let produced = wire::produced(answer, asked.version)?;
         match produced.error_code {
             0 => {
+                self.require_open(ctx, asked)?;
                 let log = (self.topic().to_string(), produced.index);
                 let transaction = self.transaction.as_mut().expect("it asked");
                 let write = transaction.writes.iter().rfind(|write| write.sent).expect("it asked");
                 let offsets = produced.base_offset..produced.base_offset + i64::from(write.records);
                 ctx.ledger.transactions.wrote((ctx.client, self.number), log, offsets);
+                let (sent, unsent) = transaction.split_writes();
+                let is_added = |next: &Write| sent.iter().any(|w| w.partition == next.partition);
+                let is_lazy = self.habits.adds_lazily && !self.own_epochs;
+                transaction.added = !is_lazy || unsent.first().is_none_or(is_added);
                 if ctx.chance.odds(1, 4) {
                     transaction.look = Some((produced.index, produced.base_offset));
                 }
@@ -485,16 +481,23 @@ impl Transactor {
             0 => {
                 transaction.end = End::Decided { commits };
                 ctx.ledger.ended((ctx.client, self.number), commits, ctx.now)?;
+                // With its own epoch, a transaction may be aborted again, which returns the next.
+                if commits || !self.own_epochs {
+                    self.require_open(ctx, asked)?;
+                }
                 self.tenure.ended();
                 if self.own_epochs {
                     self.producer = Some((ended.producer_id, ended.producer_epoch));
+                    self.former = self.producer.map(|producer| (producer, asked.at));
                     self.sequences.clear();
                 }
                 Ok(Outcome::Step)
             }
             // It has timed out, or its id has expired after a commit whose response was lost.
             code if is_shut_out(code) => {
-                let is_forgotten = code == ErrorCode::INVALID_PRODUCER_ID_MAPPING.0 && commits;
+                let is_forgotten = code == ErrorCode::INVALID_PRODUCER_ID_MAPPING.0
+                    && commits
+                    && transaction.is_end_repeated;
                 ctx.ledger
                     .tolerates("an unknown outcome of a commit whose ID expired", is_forgotten);
                 transaction.end =

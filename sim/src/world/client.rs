@@ -3,6 +3,9 @@
 //!
 //! In a cluster it keeps a connection per broker and routes by [`Routes`]. The load gets responses
 //! in the order of its requests, whichever broker answers first.
+//!
+//! After a retriable error it closes its connections, unless the load keeps them. Then it reads the
+//! responses behind the error, backs off, and looks its routes up again.
 
 use super::owed::Owed;
 use super::store::Read;
@@ -72,6 +75,10 @@ pub struct Client {
     next: (u32, Nanos),
     /// When it may connect again.
     connect_at: Nanos,
+    /// Whether it reads the responses behind an error, and sends nothing.
+    is_draining: bool,
+    /// Whether it sends nothing before `connect_at`, although it has connections.
+    is_backing_off: bool,
     /// Connections that were lost since the last answer: the next try comes later for each.
     losses: u32,
     /// It is cut off until then.
@@ -108,6 +115,8 @@ impl Client {
             missing: false,
             next: (0, first),
             connect_at: 0,
+            is_draining: false,
+            is_backing_off: false,
             losses: 0,
             cut_until: 0,
             owed: None,
@@ -152,6 +161,7 @@ impl Client {
     fn disconnected(&mut self, now: Nanos) {
         self.routes.invalidate();
         self.waiting.clear();
+        (self.is_draining, self.is_backing_off) = (false, !self.conns.is_empty());
         let backoff = (self.spec.backoff << self.losses.min(20)).min(BACKOFF_MAX);
         self.losses += 1;
         self.connect_at = now + MS + self.connecting.below(backoff);
@@ -175,8 +185,17 @@ impl Client {
     fn wants(&self) -> Option<Nanos> {
         let operation = self.making.then_some(self.next.1);
         let timeout = self.patience_ends();
-        let connect = self.conns.is_empty().then_some(self.connect_at);
+        let connect = (self.conns.is_empty() || self.is_backing_off).then_some(self.connect_at);
         [operation, timeout, connect].into_iter().flatten().min()
+    }
+
+    /// The next response to handle. A client that keeps its connections also uses a new route while
+    /// earlier requests still wait at the old broker.
+    fn next_response(&mut self) -> Option<Pending> {
+        let is_eager = self.load.keeps_connections();
+        let is_route = |last: &mut Pending| last.unrouted.is_some() && last.response.is_some();
+        let first = self.waiting.pop_front_if(|first| first.response.is_some());
+        first.or_else(|| self.waiting.pop_back_if(|last| is_eager && is_route(last)))
     }
 
     /// What comes before the load may work: is the topic there, and if not, make it.
@@ -276,6 +295,7 @@ impl World {
             return; // it woke before, or has gone to sleep for good
         }
         client.wake_at = Nanos::MAX;
+        client.is_backing_off &= self.now < client.connect_at;
         if client.conns.is_empty() && client.connect_at <= self.now {
             let node = client.at;
             self.connection(id, node);
@@ -323,7 +343,8 @@ impl World {
         loop {
             let client = &mut self.clients[id as usize];
             let is_routing = client.waiting.back().is_some_and(|last| last.unrouted.is_some());
-            if client.conns.is_empty() || is_routing {
+            if client.conns.is_empty() || is_routing || client.is_draining || client.is_backing_off
+            {
                 return;
             }
             let ask = if client.ready {
@@ -429,7 +450,7 @@ impl World {
 
     fn handle_responses(&mut self, id: u32) -> Result<(), Failure> {
         while let Some(Pending { asked, response: Some(frame), unrouted, deposed, read, .. }) =
-            self.clients[id as usize].waiting.pop_front_if(|first| first.response.is_some())
+            self.clients[id as usize].next_response()
         {
             let mut body = wire::opened(frame, &asked)?;
             if let Some(ask) = unrouted {
@@ -439,11 +460,22 @@ impl World {
             }
             let outcome = self.understand(id, &asked, read.as_ref(), &mut body)?;
             deposed.map_or(Ok(()), |node| self.judge_deposed(node, &asked, outcome))?;
+            let client = &mut self.clients[id as usize];
             match outcome {
+                // Without an error, the load has dropped the response on purpose.
+                Outcome::Unknown(code)
+                    if code != 0 && client.ready && client.load.keeps_connections() =>
+                {
+                    client.is_draining = true
+                }
                 Outcome::Unknown(_) => self.give_up(id),
-                Outcome::Success | Outcome::Refused(_) => self.clients[id as usize].losses = 0,
+                Outcome::Success | Outcome::Refused(_) => client.losses = 0,
                 Outcome::Step => {}
             }
+        }
+        let client = &self.clients[id as usize];
+        if client.is_draining && client.waiting.is_empty() {
+            self.back_off(id);
         }
         Ok(())
     }
@@ -516,6 +548,11 @@ impl World {
         for (conn, _) in std::mem::take(&mut self.clients[id as usize].conns).into_values() {
             self.hang_up(conn);
         }
+        self.back_off(id);
+    }
+
+    /// The client waits before it retries, on the connections that it has left or on new ones.
+    fn back_off(&mut self, id: u32) {
         let wall_ms = self.wall_ms();
         let nodes = self.scenario.nodes;
         let client = &mut self.clients[id as usize];
@@ -530,8 +567,13 @@ impl World {
             &mut client.routes,
             (client.id, client.topic, self.now, wall_ms),
         );
-        client.load.lost(&mut desk);
-        self.tell_as(Kind::Unknown, Actor::Client(id), || "loses its connection".to_owned());
+        if client.conns.is_empty() {
+            client.load.lost(&mut desk);
+            self.tell_as(Kind::Unknown, Actor::Client(id), || "loses its connection".to_owned());
+        } else {
+            client.load.retry(&mut desk);
+            self.tell_as(Kind::Note, Actor::Client(id), || "backs off".to_owned());
+        }
         self.rest(id);
     }
 

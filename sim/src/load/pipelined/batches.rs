@@ -34,11 +34,17 @@ pub(super) struct Batches {
     /// Partitions that have acknowledged a batch of each producer ID. Others take any sequence.
     known: BTreeSet<(i64, LogName)>,
     producer_id: i64,
+    /// The partitions that are yet to be added to the transaction, in the order of their batches.
+    unadded: VecDeque<LogName>,
+    /// Whether AddPartitionsToTxn for the first of them is in flight.
+    is_adding: bool,
+    /// Whether a batch of the transaction was sent without a known leader.
+    pub is_misrouted: bool,
 }
 
 impl Batches {
     /// Draws those of the next transaction.
-    pub fn draw(&mut self, chance: &mut Chance) {
+    pub fn draw(&mut self, chance: &mut Chance, adds_lazily: bool) {
         let logs: Vec<LogName> = logs().take(1 + chance.index(4)).collect();
         let batch = |chance: &mut Chance| Batch {
             log: chance.pick(&logs).clone(),
@@ -47,6 +53,28 @@ impl Batches {
             offset: None,
         };
         self.all = (0..1 + chance.below(8)).map(|_| batch(chance)).collect();
+        self.unadded.clear();
+        for Batch { log, .. } in self.all.iter().filter(|_| adds_lazily) {
+            if !self.unadded.contains(log) {
+                self.unadded.push_back(log.clone());
+            }
+        }
+        self.is_misrouted = false;
+    }
+
+    /// The partition to add to the transaction now.
+    pub fn add_next(&mut self) -> Option<&LogName> {
+        let log = self.unadded.front().filter(|_| !self.is_adding)?;
+        self.is_adding = true;
+        Some(log)
+    }
+
+    /// That request has its response.
+    pub fn on_added(&mut self, is_added: bool) {
+        self.is_adding = false;
+        if is_added {
+            self.unadded.pop_front();
+        }
     }
 
     /// The producer has a new epoch.
@@ -78,8 +106,9 @@ impl Batches {
     /// Whether a partition that does not know the producer may have taken a later batch first.
     pub fn may_be_overtaken(&self) -> bool {
         let is_new = |log: &LogName| !self.known.contains(&(self.producer_id, log.clone()));
-        let open = || self.all.iter().filter(|b| b.offset.is_none() && b.sequence.is_some());
-        open().any(|batch| is_new(&batch.log) && open().filter(|b| b.log == batch.log).count() > 1)
+        let sent = || self.all.iter().filter(|batch| batch.sequence.is_some());
+        let mut open = sent().filter(|batch| batch.offset.is_none());
+        open.any(|batch| is_new(&batch.log) && sent().filter(|b| b.log == batch.log).count() > 1)
     }
 
     /// The next request: the oldest waiting batch, and the oldest of each partition of its leader.
@@ -89,8 +118,19 @@ impl Batches {
         ((producer_id, epoch), number): ((i64, i16), u32),
         version: i16,
     ) -> Option<Ask> {
+        let lacks_leader = |index: &usize| {
+            let (topic, partition) = &self.all[*index].log;
+            ctx.routes.last_leader(topic, *partition).is_none()
+        };
+        self.is_misrouted |=
+            ctx.ledger.is_cluster && self.in_flight.iter().flatten().any(lacks_leader);
         let is_waiting = |index: &usize| {
+            let log = &self.all[*index].log;
+            // A partition recognizes a retry only among its producer's last five batches.
+            let earlier = self.all[..*index].iter().filter(|batch| batch.log == *log);
             self.all[*index].offset.is_none()
+                && earlier.skip_while(|batch| batch.offset.is_some()).count() < IN_FLIGHT_MAX
+                && !self.unadded.contains(log)
                 && !self.in_flight.iter().flatten().any(|n| n == index)
         };
         let mut chosen: Vec<usize> = Vec::new();
@@ -155,12 +195,16 @@ impl Batches {
                 continue;
             }
             let before = self.all[..index].iter().rfind(|batch| batch.log == log);
-            let is_reordered = before.is_some_and(|batch| batch.offset >= Some(found.base_offset));
+            let after = self.all[index + 1..].iter().filter(|batch| batch.log == log);
+            let is_reordered = before.is_some_and(|batch| batch.offset >= Some(found.base_offset))
+                || after.filter_map(|batch| batch.offset).any(|at| at <= found.base_offset);
             if is_reordered && !ctx.ledger.is_topic_damaged(&log.0) {
                 return Err(wrong(format!("batch {index} overtook another: {found:?}, {self:?}")));
             }
             self.all[index].offset = Some(found.base_offset);
-            self.known.insert((self.producer_id, log.clone()));
+            if self.all[..index].iter().all(|batch| batch.log != log || batch.offset.is_some()) {
+                self.known.insert((self.producer_id, log.clone()));
+            }
             let offsets = found.base_offset..found.base_offset + i64::from(records);
             ctx.ledger.transactions.wrote((ctx.client, number), log, offsets);
         }
@@ -169,6 +213,6 @@ impl Batches {
 
     /// The connections are gone, so the requests in flight are sent again. Returns their number.
     pub fn lost(&mut self) -> usize {
-        std::mem::take(&mut self.in_flight).len()
+        std::mem::take(&mut self.in_flight).len() + usize::from(std::mem::take(&mut self.is_adding))
     }
 }

@@ -3,6 +3,7 @@
 use super::{PARTITIONS, Pipelined, Step, id, logs, topic, wrong};
 use crate::failure::Failure;
 use crate::ledger::Part;
+use crate::ledger::transactions::LogName;
 use crate::load::transactional::create_topic;
 use crate::load::{Ask, Asked, ClientContext, wire};
 use sordini_wire::message::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
@@ -35,6 +36,21 @@ fn first_error(mut codes: impl Iterator<Item = i16>) -> i16 {
     codes.find(|code| ![0, OPERATION_NOT_ATTEMPTED].contains(code)).unwrap_or(0)
 }
 
+fn add_partitions(id: Str, producer: (i64, i16), logs: &[&LogName]) -> AddPartitionsToTxnRequest {
+    let topics = logs.chunk_by(|a, b| a.0 == b.0).map(|logs| AddPartitionsToTxnTopic {
+        name: logs[0].0.as_str().into(),
+        partitions: logs.iter().map(|(_, partition)| *partition).collect(),
+        ..Default::default()
+    });
+    AddPartitionsToTxnRequest {
+        v3_and_below_transactional_id: id,
+        v3_and_below_producer_id: producer.0,
+        v3_and_below_producer_epoch: producer.1,
+        v3_and_below_topics: topics.collect(),
+        ..Default::default()
+    }
+}
+
 impl Pipelined {
     /// `None` if no further Produce request may be sent now.
     pub(super) fn request(&mut self, ctx: &mut ClientContext<'_>, step: Step) -> Option<Ask> {
@@ -58,9 +74,18 @@ impl Pipelined {
                 };
                 ctx.ask(&request, 5, 0)
             }
-            Step::AddPartitions => ctx.ask(&self.add_partitions(transactional_id, producer), 3, 0),
+            Step::AddPartitions => {
+                let logs = self.batches.logs().into_iter().collect::<Vec<_>>();
+                ctx.ask(&add_partitions(transactional_id, producer, &logs), 3, 0)
+            }
             Step::Produce => {
-                self.batches.request(ctx, (producer, self.number), 11 + i16::from(v2))?
+                match self.batches.request(ctx, (producer, self.number), 11 + i16::from(v2)) {
+                    Some(ask) => ask,
+                    None => {
+                        let log = self.batches.add_next()?;
+                        ctx.ask(&add_partitions(transactional_id, producer, &[log]), 0, 0)
+                    }
+                }
             }
             Step::AddOffsets => {
                 let request = AddOffsetsToTxnRequest {
@@ -141,22 +166,6 @@ impl Pipelined {
                 request.isolation_level = 1;
                 ctx.ask(&request, 12, 0)
             }
-        }
-    }
-
-    fn add_partitions(&self, id: Str, producer: (i64, i16)) -> AddPartitionsToTxnRequest {
-        let logs: Vec<_> = self.batches.logs().into_iter().collect();
-        let topics = logs.chunk_by(|a, b| a.0 == b.0).map(|logs| AddPartitionsToTxnTopic {
-            name: logs[0].0.as_str().into(),
-            partitions: logs.iter().map(|(_, partition)| *partition).collect(),
-            ..Default::default()
-        });
-        AddPartitionsToTxnRequest {
-            v3_and_below_transactional_id: id,
-            v3_and_below_producer_id: producer.0,
-            v3_and_below_producer_epoch: producer.1,
-            v3_and_below_topics: topics.collect(),
-            ..Default::default()
         }
     }
 

@@ -2,6 +2,7 @@
 
 use super::wrong;
 use crate::failure::Failure;
+use crate::heap::Nanos;
 use crate::load::Outcome;
 use sordini_btree::BTreeMap;
 
@@ -34,7 +35,7 @@ pub(super) struct Transaction {
     pub writes: Vec<Write>,
     /// What the client wants; none leaves it behind.
     pub wish: Option<bool>,
-    /// Whether the coordinator was told of its partitions.
+    /// Whether the coordinator was told of the partition of its next write.
     pub added: bool,
     pub end: End,
     /// How far each partition is to be read before it is judged.
@@ -45,11 +46,24 @@ pub(super) struct Transaction {
     pub look: Option<(i32, i64)>,
     /// Whether the client asks again for the end.
     pub again: bool,
+    /// Whether it has done so, and the first request may have taken effect.
+    pub is_end_repeated: bool,
+    /// After how many writes the client stalls, and for how long.
+    pub stall: Option<(usize, Nanos)>,
+    /// Whether it asks for the transaction's state before it goes on.
+    pub describes: bool,
+    /// Whether it was described as aborted in all partitions, before the client asked for an end.
+    pub is_aborted: bool,
     /// Whether retention may have deleted some of its records before they were read.
     pub is_trimmed: bool,
 }
 
 impl Transaction {
+    /// The writes that the broker may have, and the others.
+    pub fn split_writes(&self) -> (&[Write], &[Write]) {
+        self.writes.split_at(self.writes.iter().take_while(|write| write.sent).count())
+    }
+
     /// Whether what was read is what the end was.
     pub fn judge(&self, client: u32) -> Result<Outcome, Failure> {
         let mut sent: BTreeMap<i32, u32> = BTreeMap::new();
