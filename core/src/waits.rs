@@ -15,7 +15,7 @@ use crate::response::Reply;
 use crate::response::Response;
 use crate::response::produce::Produce;
 use sordini_btree::{BTreeMap, BTreeSet};
-use sordini_log::{LogId, Mono, Offset};
+use sordini_log::{LogId, LogMap, Mono, Offset};
 use sordini_mutant::mutant;
 use std::collections::VecDeque;
 
@@ -140,7 +140,7 @@ impl MovedLogs {
 #[derive(Clone, Debug, Default)]
 pub struct Waits {
     waits: BTreeMap<RequestId, (Option<Mono>, Wait)>,
-    logs: BTreeMap<LogId, OfLog>,
+    logs: LogMap<OfLog>,
     /// Those whose time ends, soonest first.
     due: BTreeSet<(Mono, RequestId)>,
     /// Fetches whose log has moved since the last look.
@@ -191,6 +191,12 @@ impl Waits {
     pub fn respond_with(&mut self, call: Call, response: &Response) {
         response.count_errors(call, &mut self.errors);
         self.respond(call.id, response.reply(call));
+    }
+
+    /// Queues a reply that was encoded from `response` and parts without errors.
+    pub(crate) fn respond_encoded(&mut self, call: Call, response: &Response, reply: Reply) {
+        response.count_errors(call, &mut self.errors);
+        self.respond(call.id, reply);
     }
 
     /// The errors in all responses so far.
@@ -269,21 +275,21 @@ impl Waits {
         match need {
             Need::Nothing => unreachable!("only unmet needs are kept"),
             Need::Committed { log, end, .. } => {
-                let ends = &mut self.logs.entry(log).or_default().ends;
+                let ends = &mut self.logs.or_default(log).ends;
                 // Nearly always the end of the log as it is now, which is the last.
                 let behind = ends.iter().rev().take_while(|(other, _)| *other > end).count();
                 ends.insert(ends.len() - behind, (end, id));
             }
             Need::Copied { log, .. } | Need::Received { log, .. } => {
-                self.logs.entry(log).or_default().copies.push((need, id));
+                self.logs.or_default(log).copies.push((need, id));
             }
             Need::Started { log, start, .. } => {
-                self.logs.entry(log).or_default().starts.push((start, id));
+                self.logs.or_default(log).starts.push((start, id));
             }
             Need::Led { log, round, .. } => {
-                self.logs.entry(log).or_default().rounds.push((round, id));
+                self.logs.or_default(log).rounds.push((round, id));
             }
-            Need::Told { log } => self.logs.entry(log).or_default().told.push(id),
+            Need::Told { log } => self.logs.or_default(log).told.push(id),
             Need::Spread { end } => self.spreads.push((end, id)),
         }
     }
@@ -296,7 +302,7 @@ impl Waits {
         match &wait {
             Wait::Fetch(fetch) => {
                 for log in fetch.watches() {
-                    self.logs.entry(log).or_default().watching.insert(id);
+                    self.logs.or_default(log).watching.insert(id);
                 }
             }
             Wait::Stalled(scarce) => self.stalled[*scarce as usize].push_back(id),
@@ -342,6 +348,11 @@ impl Waits {
             }
         }
         Some(wait)
+    }
+
+    /// Whether a request waits.
+    pub(crate) fn has(&self, id: RequestId) -> bool {
+        self.waits.contains_key(&id)
     }
 
     /// A request that waits, to be looked at or changed.

@@ -17,7 +17,7 @@ mod set;
 #[cfg(test)]
 mod tests;
 
-pub use map::BTreeMap;
+pub use map::{BTreeMap, Hint};
 pub use set::BTreeSet;
 
 /// Entries and iterators of [`BTreeMap`].

@@ -28,6 +28,18 @@ pub(crate) struct Position {
     pub slot: usize,
 }
 
+/// Where an entry was when it was last seen. Insertions and removals may move it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Hint {
+    leaf: u32,
+    slot: u32,
+}
+
+impl Hint {
+    /// Leads to no entry.
+    pub const NONE: Hint = Hint { leaf: u32::MAX, slot: 0 };
+}
+
 const START: Position = Position { leaf: 0, slot: 0 };
 
 impl<K, V> BTreeMap<K, V> {
@@ -128,6 +140,15 @@ impl<K, V> BTreeMap<K, V> {
                     Some(last) if Self::should_merge(last, &leaf) => last.append(&mut leaf),
                     _ => self.leaves.push(leaf),
                 }
+            }
+        }
+    }
+
+    /// Calls `visit` with each key and its current place.
+    pub fn for_each_hint(&self, mut visit: impl FnMut(&K, Hint)) {
+        for (entries, leaf) in self.leaves.iter().zip(0..) {
+            for ((key, _), slot) in entries.iter().zip(0..) {
+                visit(key, Hint { leaf, slot });
             }
         }
     }
@@ -271,6 +292,29 @@ impl<K: Ord, V> BTreeMap<K, V> {
     {
         let (at, true) = self.search(key) else { return None };
         Some(&mut self.at_mut(at).1)
+    }
+
+    /// Like `get`, without a search if the entry is still where `hint` says.
+    #[inline]
+    pub fn get_hinted(&self, key: &K, hint: Hint) -> Option<&V> {
+        Some(&self.at(self.follow(key, hint)?).1)
+    }
+
+    #[inline]
+    pub fn get_hinted_mut(&mut self, key: &K, hint: Hint) -> Option<&mut V> {
+        let at = self.follow(key, hint)?;
+        Some(&mut self.at_mut(at).1)
+    }
+
+    #[inline]
+    fn follow(&self, key: &K, hint: Hint) -> Option<Position> {
+        let (leaf, slot) = (hint.leaf as usize, hint.slot as usize);
+        let leaves = self.leaves.as_slice();
+        if leaf < leaves.len() && slot < leaves[leaf].len() && leaves[leaf][slot].0 == *key {
+            return Some(Position { leaf, slot });
+        }
+        let (at, true) = self.search(key) else { return None };
+        Some(at)
     }
 
     pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool

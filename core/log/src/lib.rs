@@ -19,6 +19,7 @@ pub mod id;
 pub mod io_errors;
 pub mod journal;
 mod log;
+mod log_map;
 pub mod names;
 mod recycled;
 pub mod segment;
@@ -32,6 +33,7 @@ pub mod wall;
 mod writer;
 
 pub use id::{Epoch, Generation, GroupSeq, LogDir, LogId, Lsn, Offset, SegmentName};
+pub use log_map::LogMap;
 pub use segment::{LogConfig, Segment};
 pub use storage::{
     Holdings, Latest, Lookup, Note, Read, Recovered, RecoveredLog, Replay, Replayed, Room, Section,

@@ -2,13 +2,14 @@
 //! visit the idle ones.
 
 use crate::id::LogId;
+use crate::log_map::LogMap;
 use sordini_btree::{BTreeMap, BTreeSet, btree_map};
 use std::ops::Deref;
 
 /// Reads go to the map. Every mutable access marks its entry as dirty.
 #[derive(Clone, Debug)]
 pub struct Tracked<V> {
-    entries: BTreeMap<LogId, V>,
+    entries: LogMap<V>,
     /// Includes removed entries.
     dirty: BTreeSet<LogId>,
     /// The entry that was marked last: one request accesses the same entry many times.
@@ -23,7 +24,7 @@ impl<V> Default for Tracked<V> {
 
 impl<V> From<BTreeMap<LogId, V>> for Tracked<V> {
     fn from(entries: BTreeMap<LogId, V>) -> Self {
-        Tracked { dirty: entries.keys().copied().collect(), entries, last: None }
+        Tracked { dirty: entries.keys().copied().collect(), entries: entries.into(), last: None }
     }
 }
 
@@ -36,6 +37,18 @@ impl<V> Deref for Tracked<V> {
 }
 
 impl<V> Tracked<V> {
+    /// An entry.
+    #[inline]
+    pub fn get(&self, log: &LogId) -> Option<&V> {
+        self.entries.get(log)
+    }
+
+    /// Whether a log has an entry.
+    #[inline]
+    pub fn contains_key(&self, log: &LogId) -> bool {
+        self.entries.contains_key(log)
+    }
+
     /// Marks an entry as dirty.
     pub fn mark(&mut self, log: LogId) {
         self.dirty.insert(log);

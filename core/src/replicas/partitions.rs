@@ -62,6 +62,18 @@ impl Partitions {
         self.is_clustered
     }
 
+    /// The partition of a log, if this node has a replica of it.
+    #[inline]
+    pub fn get(&self, log: &LogId) -> Option<&Partition> {
+        self.all.get(log)
+    }
+
+    /// Whether this node has a replica of a log.
+    #[inline]
+    pub fn contains_key(&self, log: &LogId) -> bool {
+        self.all.contains_key(log)
+    }
+
     /// The partition of a log.
     ///
     /// # Panics
