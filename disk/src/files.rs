@@ -7,6 +7,7 @@
 //! - A file with unsynced writes is synced before it is closed. The kernel reports a failed write-back to
 //!   whoever holds the file open then; closing early would lose the report. If that sync fails, the
 //!   error waits under the file's name for the next sync that asks.
+//!   Offset and time indexes are exempt: they are only hints.
 //! - Every handle of a segment that has a name is in the table, which therefore knows whether the
 //!   file may be recycled.
 //! - Only files that nobody uses are closed, so the table may exceed its limit by one per thread.
@@ -16,7 +17,7 @@ use crate::error::{failed, lost, refused};
 use crate::{os, transfer};
 use rustix::fs::{Dir, Mode, OFlags, openat};
 use rustix::io::Errno;
-use sordini_log::disk::{DirName, DiskError, DiskErrorKind, FileName, LogFile};
+use sordini_log::disk::{BLOCK_BYTES, DirName, DiskError, DiskErrorKind, FileName, LogFile};
 use sordini_log::{LogDir, LogId};
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
@@ -58,6 +59,18 @@ impl Open {
     pub(crate) fn pace(&self, bytes: u64) -> Result<(), Errno> {
         let cached = self.cached_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
         if cached < CACHED_BYTES_MAX { Ok(()) } else { self.sync() }
+    }
+
+    /// Starts writing what went to the page cache since the last sync, which is at the file's end.
+    pub(crate) fn start_writeback(&self) {
+        let Ok(metadata) = self.file.metadata() else { return };
+        let at = match self.cached_bytes.load(Ordering::Relaxed) {
+            0 if metadata.len() > BLOCK_BYTES as u64 => return,
+            // Another handle has written `partition.metadata`.
+            0 => 0,
+            cached => metadata.len().saturating_sub(cached),
+        };
+        os::start_writeback(&self.file, at);
     }
 
     /// Makes everything written so far durable.
@@ -223,7 +236,9 @@ impl Files {
             let mut table = self.table();
             let Some(name) = table.unused() else { return false };
             let open = table.slots[&name].open.clone();
-            if !open.unsynced.load(Ordering::SeqCst) {
+            let is_hint =
+                matches!(name, FileName::Log(_, LogFile::Index(_) | LogFile::TimeIndex(_)));
+            if is_hint || !open.unsynced.load(Ordering::SeqCst) {
                 let gone = table.remove(&name);
                 drop(table);
                 drop((gone, open));

@@ -8,7 +8,7 @@
 //!   that sync segments, a few that read. A hop to a thread and back costs about 40 us here, half a
 //!   sync. So when the loop has nothing else to do it says `idle`, and a small journal write then
 //!   runs on the loop's own thread.
-//! - **Segments past the page cache.** A run of 16 KiB and more is copied into aligned memory and written direct, but for
+//! - **Segments past the page cache.** A run of more than 64 KiB, or of 16 KiB if it is synced at once, is copied into aligned memory and written direct, but for
 //!   the part of a block at either end; in a benchmark that moved three times the bytes, since
 //!   the kernel neither finds pages for them nor throws them out again. Shorter runs go through the page cache,
 //!   and on to the device every 512 KiB: one sync of many megabytes would hold up the journal's.
@@ -37,6 +37,7 @@ mod reader;
 mod reads;
 mod remove;
 mod store;
+mod store_lane;
 mod transfer;
 
 #[cfg(test)]
@@ -61,7 +62,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-use store::{Ran, SyncJob};
+use store::SyncJob;
 
 /// Free space is asked for again after this time at the earliest.
 const FREE_AGE_MAX: Duration = Duration::from_millis(100);
@@ -348,23 +349,6 @@ impl Shared {
         }
     }
 
-    fn store_thread(&self) {
-        while let Some(op) = self.store.take() {
-            match store::run(&self.files, &self.removals, op) {
-                Ran::Over(done, result) => self.answer(done, result),
-                Ran::Removing => {}
-                Ran::Syncing(job) => {
-                    let is_wide = job.is_urgent() || self.slow_sync.load(Ordering::Relaxed);
-                    let awake = if is_wide { SYNC_THREADS } else { FAST_SYNC_THREADS };
-                    assert!(self.syncs.push(job, awake).is_ok(), "only this thread closes it");
-                }
-            }
-            self.store.finish();
-        }
-        self.syncs.close();
-        self.removals.close();
-    }
-
     fn remove_thread(&self) {
         self.removals.run(&self.files, |done, result| self.answer(done, result));
     }
@@ -417,14 +401,18 @@ impl Shared {
         rustix::fs::fstatvfs(self.files.root()).is_ok_and(|s| s.f_files > 0 && s.f_favail == 0)
     }
 
-    fn answer(&self, done: Done, mut result: DiskResult) {
+    fn answer(&self, done: Done, result: DiskResult) {
+        let must_wake = self.completions.add(self.completion(done, result));
+        self.completions.wake(must_wake);
+    }
+
+    fn completion(&self, done: Done, mut result: DiskResult) -> Completion {
         if let Err(DiskError { kind: DiskErrorKind::Full, detail }) = &mut result
             && self.lacks_inodes()
         {
             detail.push_str(" (the file system has no free inodes)");
         }
-        let must_wake = self.completions.add(Completion { done, result });
-        self.completions.wake(must_wake);
+        Completion { done, result }
     }
 }
 

@@ -6,7 +6,9 @@ use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::fs::File;
 
-pub(crate) use platform::{DIRECT, INLINE_BYTES_MAX, allocate, drop_cache, reopen_direct};
+pub(crate) use platform::{
+    DIRECT, INLINE_BYTES_MAX, allocate, drop_cache, reopen_direct, start_writeback,
+};
 
 /// Makes the contents and the length of a file durable: `fdatasync`, or F_FULLFSYNC on macOS.
 pub(crate) fn sync_data(file: &File) -> Result<(), Errno> {
@@ -62,6 +64,12 @@ mod platform {
         rustix::fs::fadvise(file, 0, None, Advice::DontNeed)
     }
 
+    /// Starts writing the dirty pages from `at` on, without waiting. Linux does that for this
+    /// advice, and keeps those pages. The sync that follows reports any error.
+    pub fn start_writeback(file: &File, at: u64) {
+        let _ = rustix::fs::fadvise(file, at, None, Advice::DontNeed);
+    }
+
     /// Reserves `len` bytes, if the file system can.
     pub fn allocate(file: &File, len: u64) -> Result<(), Errno> {
         match rustix::fs::fallocate(file, FallocateFlags::empty(), 0, len) {
@@ -92,6 +100,8 @@ mod platform {
     pub fn drop_cache(_: &File) -> Result<(), Errno> {
         Ok(())
     }
+
+    pub fn start_writeback(_: &File, _: u64) {}
 
     /// The caller writes every byte, which allocates it too.
     pub fn allocate(_: &File, _: u64) -> Result<(), Errno> {

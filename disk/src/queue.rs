@@ -140,6 +140,14 @@ impl Completions {
         MustWake(answers.len() == 1)
     }
 
+    /// The same for several answers.
+    pub(crate) fn append(&self, more: &mut Vec<Completion>) -> MustWake {
+        let mut answers = self.answers.lock().expect("a disk thread panicked");
+        let was_empty = answers.is_empty();
+        answers.append(more);
+        MustWake(was_empty)
+    }
+
     /// Wakes the loop if it needs that.
     pub(crate) fn wake(&self, must: MustWake) {
         if must.0 {

@@ -18,6 +18,10 @@ use std::fs::File;
 use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 
+/// An unsynced write to a segment goes through the page cache up to this size. A direct one would
+/// keep the lane waiting for the device, and still leave both its ends in the cache.
+pub(crate) const CACHED_WRITE_BYTES_MAX: u64 = 64 << 10;
+
 /// A sync whose turn has come: it knows its file, whatever becomes of the name.
 pub(crate) struct SyncJob {
     file: FileName,
@@ -31,6 +35,11 @@ impl SyncJob {
     /// Whether it writes batches, for which responses wait.
     pub(crate) fn is_urgent(&self) -> bool {
         self.write.as_ref().is_some_and(|(_, data)| !data.is_empty())
+    }
+
+    /// Starts writing the file, so that the device gets the data of many syncs together.
+    pub(crate) fn start_writeback(&self) {
+        self.open.start_writeback();
     }
 
     /// Makes everything that was written to the file durable.
@@ -140,7 +149,8 @@ pub(crate) fn write_unsynced(
     let plain = || transfer::write(&open.file, at, data, open.direct);
     let written = match name {
         FileName::Log(_, LogFile::Segment(_)) => {
-            staged(&open, at, data).unwrap_or_else(|| plain().and_then(|()| open.pace(data.len())))
+            let direct = (data.len() > CACHED_WRITE_BYTES_MAX).then(|| staged(&open, at, data));
+            direct.flatten().unwrap_or_else(|| plain().and_then(|()| open.pace(data.len())))
         }
         // Synced at once, a large checkpoint would hold up the journal.
         FileName::CheckpointNext => staged(&open, at, data).unwrap_or_else(plain),
