@@ -215,11 +215,19 @@ impl Frame {
     /// Its bytes without the batches, which follow and have `batches_len` bytes.
     pub fn head(&self, batches_len: usize) -> BytesMut {
         let mut out = BytesMut::with_capacity(96);
-        out.put_u32(0);
-        self.put(&mut out);
-        let len = u32::try_from(out.len() - 4 + batches_len).expect("batches have a bound");
-        out[..4].copy_from_slice(&len.to_be_bytes());
+        self.put_head(&mut out, batches_len);
         out
+    }
+
+    /// Appends the same to `out`, and returns its length.
+    pub(super) fn put_head(&self, out: &mut BytesMut, batches_len: usize) -> usize {
+        let start = out.len();
+        out.put_u32(0);
+        self.put(out);
+        let head_len = out.len() - start;
+        let len = u32::try_from(head_len - 4 + batches_len).expect("batches have a bound");
+        out[start..start + 4].copy_from_slice(&len.to_be_bytes());
+        head_len
     }
 
     /// Whether it forwards a request with passwords, which no trace may show or hash.

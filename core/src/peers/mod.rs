@@ -39,6 +39,10 @@ const REDIAL_MS: u64 = 100;
 const OUTLIVED_TICKS: u16 = 3;
 /// Bytes that may wait for a connection; whatever more there is to say is not said.
 const WAITING_BYTES_MAX: u64 = 16 << 20;
+/// Batches up to this size are copied behind their frame: a socket write takes few parts.
+const COPIED_BYTES_MAX: usize = 1536;
+/// Room for a frame without its batches.
+const HEAD_BYTES_TYPICAL: usize = 256;
 /// The longest first frame of a connection, which is a hello or a short request.
 const FIRST_FRAME_BYTES_MAX: u32 = 1 << 20;
 /// The longest frame after the hello, until the node is accepted.
@@ -534,16 +538,21 @@ impl Way {
             return;
         }
         let len = batches.iter().map(Bytes::len).sum::<usize>();
-        let head = frame.head(len);
-        self.waiting += (head.len() + len) as u64;
         if frame.is_secret() {
+            let head = frame.head(len);
+            self.waiting += (head.len() + len) as u64;
             self.end_small();
             return self.parts.push(Part::Secret(Hidden(head.freeze())));
         }
-        self.small.extend_from_slice(&head);
-        if len > 0 {
-            self.end_small();
-            self.parts.extend(batches.iter().cloned().map(Part::Memory));
+        self.small.reserve(HEAD_BYTES_TYPICAL);
+        self.waiting += (frame.put_head(&mut self.small, len) + len) as u64;
+        for batch in batches {
+            if batch.len() <= COPIED_BYTES_MAX {
+                self.small.extend_from_slice(batch);
+            } else {
+                self.end_small();
+                self.parts.push(Part::Memory(batch.clone()));
+            }
         }
     }
 
