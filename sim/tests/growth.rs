@@ -66,3 +66,40 @@ fn ten_times_the_history_does_not_make_ten_times_the_chunks() {
     // This includes the points and their tails.
     assert!(long.uploaded_bytes <= 8 * long.stored_bytes, "{both}");
 }
+
+/// The steps of all Raft replicas for each record of a slow producer.
+fn raft_steps_per_record(partitions: u32) -> u64 {
+    let text = format!(
+        r#"
+        title = "a trickle"
+        cluster = true
+        nodes = 3
+        span = "1h"
+        topic = {{ name = "t", partitions = {partitions} }}
+        [[load]]
+        kind = "produce"
+        rate = "5/s"
+        records = "1"
+        "#
+    );
+    let scenario = Arc::new(Scenario::parse("tests/growth.rs", &text).expect("a scenario"));
+    let mut world = World::new(1, scenario);
+    let [early, late] = [5, 13].map(|until_s| {
+        while world.now < until_s * SECOND {
+            world.step().expect("no check fails");
+        }
+        let replicas = (0..3).flat_map(|node| world.broker(node).partitions().values());
+        let own = replicas.filter(|partition| &*partition.name == "t");
+        own.fold((0, 0), |(steps, records), partition| {
+            (steps + partition.replicated.steps(), records + partition.end().0)
+        })
+    });
+    3 * (late.0 - early.0) / (late.1 - early.1)
+}
+
+#[test]
+fn a_record_costs_the_same_raft_steps_among_idle_partitions() {
+    // Thirteen steps replicate it, and about seven make its log quiescent again.
+    let steps = [1, 16].map(raft_steps_per_record);
+    assert!(steps.iter().all(|steps| *steps <= 25), "{steps:?}");
+}

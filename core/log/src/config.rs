@@ -17,6 +17,9 @@ pub struct StorageConfig {
     pub write_bytes_min: u64,
     /// ... or the first of them has waited so long.
     pub write_linger_ms: u64,
+    /// With more logs than this waiting to be written, each file operation counts: logs linger
+    /// longer, and small pieces are written in waves.
+    pub crowded_logs: u64,
     /// Bytes of a piece.
     pub piece_bytes_max: u64,
     /// A piece of at least four times so many bytes ends at a multiple of them in its file, unless
@@ -71,6 +74,7 @@ impl Default for StorageConfig {
             cache_age_ms_max: 30_000,
             write_bytes_min: 256 << 10,
             write_linger_ms: 1000,
+            crowded_logs: 64,
             piece_bytes_max: 512 << 10,
             piece_grain_bytes: BLOCK_BYTES as u64,
             straight_bytes_min: 256 << 10,

@@ -532,7 +532,7 @@ impl Log {
 
     /// Forgets index entries of batches that are gone. Those in the files lead nowhere, which is found out
     /// by whoever follows them.
-    fn cut_marks(&mut self, to: Offset) {
+    pub fn cut_marks(&mut self, to: Offset) {
         while let Some(mark) = self.marks.pop_back_if(|m| m.last() >= to) {
             if let Some(s) = self.segments.last_mut().filter(|s| s.base == mark.segment) {
                 s.index_entries = mark.slot;

@@ -28,7 +28,7 @@ use crate::id::{Generation, Offset};
 use crate::journal::Stored;
 use crate::log::Log;
 use crate::recycled::Recycled;
-use crate::segment::{INDEX_ENTRY_BYTES, Segment, TIME_ENTRY_BYTES};
+use crate::segment::{INDEX_ENTRY_BYTES, LogConfig, Segment, TIME_ENTRY_BYTES};
 use crate::tail::Tail;
 use crate::time::Mono;
 use bytes::Bytes;
@@ -151,6 +151,8 @@ pub(crate) struct Writer {
     pub ready: bool,
     /// Whether it stands in the queue of those that are written at the pace.
     pub is_paced: bool,
+    /// Whether it stands in the queue of those that are written in a wave.
+    pub awaits_wave: bool,
     /// Until when it may wait, if it stands in the queue of those that may wait a little.
     pub due: Option<Mono>,
     /// When this process last began a segment file.
@@ -195,6 +197,11 @@ impl Writer {
     /// The bytes of batches in the piece under way.
     pub fn piece_bytes(&self) -> u64 {
         self.piece.map_or(0, |piece| piece.bytes)
+    }
+
+    /// The piece under way has got one more operation.
+    pub fn extend_piece(&mut self) {
+        self.piece.as_mut().expect("it was just started").left += 1;
     }
 
     /// Whether the piece under way ends inside a batch.
@@ -242,6 +249,36 @@ impl Log {
                 || self.written < self.synced
                 || self.is_straight()
                 || unsynced && self.written > self.file_synced)
+    }
+
+    /// Whether its directory or its last segment's file has yet to be made.
+    pub fn lacks_files(&self) -> bool {
+        self.writer.directory == DirectoryState::Missing
+            || self.segments.last().is_some_and(|last| self.written <= last.base)
+    }
+
+    /// Drops the index entries of the unwritten batches, unless those reach the next multiple of
+    /// `span` bytes in their segment. Their piece then writes one file instead of three, and
+    /// entries are still less than twice `span` apart. Returns whether it has dropped any.
+    pub fn thin_index(&mut self, span: u64) -> bool {
+        let (Some(first), Some(last)) = (self.marks.front(), self.segments.last()) else {
+            return false;
+        };
+        let interval = self.config.index_interval_bytes;
+        // A topic that asks for a denser index than the default gets it.
+        let may_thin = interval >= LogConfig::default().index_interval_bytes
+            && !self.writer.busy()
+            && self.writer.stale.is_none()
+            && first.segment == last.base
+            && first.last() >= self.written
+            && self.believed_bytes(last) / span == last.bytes / span;
+        if may_thin {
+            self.cut_marks(self.written);
+            // The next batch gets an entry.
+            let last = self.segments.last_mut().expect("it was just seen");
+            last.unindexed_bytes = interval.saturating_add(1);
+        }
+        may_thin
     }
 
     /// Starts the next piece, if there is anything to do.

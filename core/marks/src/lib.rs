@@ -39,6 +39,9 @@ table! {
     SegmentRefused "a segment write failed on a full disk";
     OwnerLost "a missing or corrupt partition.metadata was rewritten";
     BatchSplit "a segment write ended at a block boundary inside a batch";
+    WaveBegun "small segment writes of several logs were submitted together";
+    IndexThinned "a checkpoint of many logs dropped the index entries of a small write";
+    IdleFetchWoken "a fetch without a session was woken by a partition that it had found idle";
     WentStraight "a large batch was written directly to its segment";
     StraightUnderLoad "the load of other logs made a log bypass the journal";
     HeldForJournal "batches that were held for a direct write went to the journal";

@@ -472,6 +472,16 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "any response that precedes its commit",
     },
     Mutant {
+        id: "M01",
+        change: "a wave of small segment writes syncs its files before it appends to them",
+        known_from: "any batching that reorders writes and syncs",
+    },
+    Mutant {
+        id: "M02",
+        change: "a wave syncs the data directory before it creates the logs' directories",
+        known_from: "any batching that reorders writes and syncs",
+    },
+    Mutant {
         id: "N01",
         change: "response order depends on hash map iteration",
         known_from: "Rust's own maps, and Go's",

@@ -14,9 +14,9 @@ pub mod backup;
 use super::Stop;
 use crate::acl::{Kind, Operation};
 use crate::base::Call;
+use crate::fetch::layout::Layout;
 use crate::fetch::session::{SessionError, SessionRequest, SessionUse, Viewer};
 use crate::fetch::{Fetch, FetchOptions, Target, TopicKey};
-use crate::metadata::TopicId;
 use crate::node::{Lent, Node, TurnContext};
 use crate::quota::{self, Client, Limit};
 use crate::response::Response;
@@ -26,8 +26,7 @@ use crate::waits::Served;
 use sordini_log::Offset;
 use sordini_raft::NodeId;
 use sordini_wire::error::ErrorCode;
-use sordini_wire::message::fetch::{FetchRequest, FetchResponse};
-use sordini_wire::primitive::{Str, Uuid};
+use sordini_wire::message::fetch::{FetchRequest, FetchResponse, FetchTopic};
 
 /// Versions from this one on say where the client is, and may be sent to a follower.
 const KNOWS_FOLLOWERS: i16 = 11;
@@ -78,18 +77,27 @@ pub fn handle(
         id: request.session_id,
         epoch: request.session_epoch,
         by_id,
-        targets: targets(&request, by_id),
+        targets: Vec::new(),
         forgotten: forgotten(&request, by_id),
     };
     let (now, cap) = (ctx.now.mono, node.config().caps.session_partitions);
     if session.epoch == 0 {
         node.reads.fetch_sessions().close(session.id);
+        session.targets = targets(&request, by_id);
+        let (count, sessions_max) = (session.targets.len(), node.limits().fetch_sessions_max);
         let is_cached = authorize(node, ctx, &mut session.targets)
-            && node.reads.fetch_sessions().fit(now, session.targets.len(), cap);
+            && node.reads.fetch_sessions().fit(now, count, cap)
+            && node.reads.fetch_sessions().make_room(now, count, sessions_max);
         session.epoch = if is_cached { 0 } else { -1 };
     }
+    let mut layout = None;
+    if session.epoch != 0 {
+        let may_be_idle = session.epoch < 0 && !is_racked && !is_throttled;
+        let split = may_be_idle.then(|| split_idle(node, ctx, call, &request)).flatten();
+        (session.targets, layout) = split.unwrap_or_else(|| (targets(&request, by_id), None));
+    }
     let opened = node.reads.open_session(
-        &node.replicas,
+        &mut node.replicas,
         &node.local,
         &mut node.waits,
         &mut node.rng,
@@ -123,7 +131,8 @@ pub fn handle(
     }
     // More than its partitions may give cannot come, however long the fetch waits.
     let idle = node.reads.fetch_sessions().idle_bytes_max(session);
-    let most: u64 = targets.iter().map(|target| target.bytes_max.max(0) as u64).chain(idle).sum();
+    let each = targets.iter().map(|target| target.bytes_max.max(0) as u64);
+    let most: u64 = each.chain(idle).chain(layout.as_ref().map(Layout::idle_bytes_max)).sum();
     options.bytes_min = options.bytes_min.min(most.max(1));
     let (Lent { reads, replicas, .. }, mut cx) = node.lend(ctx);
     Ok(reads.fetch(
@@ -133,6 +142,7 @@ pub fn handle(
             call,
             options,
             targets,
+            layout,
             session,
             reads: Vec::new(),
             outstanding: 0,
@@ -141,6 +151,26 @@ pub fn handle(
             has_idle: idle.is_some(),
         },
     ))
+}
+
+/// Separates the idle partitions of a fetch without a session from those that it must read.
+fn split_idle(
+    node: &mut Node,
+    ctx: &TurnContext<'_>,
+    call: Call,
+    request: &FetchRequest,
+) -> Option<(Vec<Target>, Option<Layout>)> {
+    // A denied partition is not idle, so `authorize` reports it.
+    let (rights, by_id) = (node.rights(ctx).quiet(), call.version >= BY_ID);
+    let may_read = |topic: &FetchTopic| {
+        let key = TopicKey::of(by_id, &topic.topic, topic.topic_id);
+        let name = node.replicas.metadata.topic_name(&key.as_ref());
+        name.is_some_and(|name| rights.may(Operation::Read, Kind::Topic, name))
+    };
+    let allowed: Option<Vec<bool>> =
+        rights.are_checked().then(|| request.topics.iter().map(may_read).collect());
+    let may_read = |index: usize| allowed.as_ref().is_none_or(|allowed| allowed[index]);
+    node.reads.split_idle(&mut node.replicas, &mut node.waits, call.id, request, by_id, may_read)
 }
 
 /// Marks the partitions that the client may not read. Returns whether a session may hold them: it
@@ -176,10 +206,6 @@ fn nearer(node: &Node, target: &Target, rack: &str) -> Option<NodeId> {
         .then(|| node.replicas.partitions.follower_in(&node.peers, log, rack, from))?
 }
 
-fn key(by_id: bool, name: &Str, id: Uuid) -> TopicKey {
-    if by_id { TopicKey::Id(TopicId(id.0)) } else { TopicKey::Name(name.detached()) }
-}
-
 /// The most bytes that a client's quota lets it get at once, and whether it has exceeded the quota.
 pub(super) fn allowance(node: &mut Node, ctx: &TurnContext<'_>) -> (u64, bool) {
     let client = Client { user: &ctx.request.principal.name, id: &ctx.request.client.id };
@@ -194,19 +220,8 @@ pub(super) fn allowance(node: &mut Node, ctx: &TurnContext<'_>) -> (u64, bool) {
 fn targets(request: &FetchRequest, by_id: bool) -> Vec<Target> {
     let mut targets = Vec::with_capacity(request.topics.iter().map(|t| t.partitions.len()).sum());
     for topic in &request.topics {
-        let key = key(by_id, &topic.topic, topic.topic_id);
-        for p in &topic.partitions {
-            targets.push(Target {
-                topic: key.clone(),
-                partition: p.partition,
-                offset: p.fetch_offset,
-                leader_epoch: p.current_leader_epoch,
-                last_fetched_epoch: p.last_fetched_epoch,
-                bytes_max: p.partition_max_bytes,
-                is_denied: false,
-                nearer: None,
-            });
-        }
+        let key = TopicKey::of(by_id, &topic.topic, topic.topic_id);
+        targets.extend(topic.partitions.iter().map(|asked| Target::of(key.clone(), asked)));
     }
     targets
 }
@@ -214,7 +229,7 @@ fn targets(request: &FetchRequest, by_id: bool) -> Vec<Target> {
 fn forgotten(request: &FetchRequest, by_id: bool) -> Vec<(TopicKey, i32)> {
     let mut forgotten = Vec::new();
     for topic in &request.forgotten_topics_data {
-        let key = key(by_id, &topic.topic, topic.topic_id);
+        let key = TopicKey::of(by_id, &topic.topic, topic.topic_id);
         forgotten.extend(topic.partitions.iter().map(|p| (key.clone(), *p)));
     }
     forgotten

@@ -4,6 +4,7 @@
 //! the disk first, and its bytes are read when they are sent. A fetch without enough to say waits for a high
 //! watermark to move or for its deadline, and costs nothing meanwhile.
 
+pub(crate) mod layout;
 mod partitions;
 pub mod session;
 
@@ -18,11 +19,13 @@ use crate::partition::Partition;
 use crate::partition::aborted::Aborted;
 use crate::seam::FileSlice;
 use bytes::Bytes;
+use layout::Layout;
 use session::SessionUse;
 use smallvec::SmallVec;
 use sordini_log::{Generation, LogId, Mono, Offset, SegmentName};
 use sordini_raft::NodeId;
-use sordini_wire::primitive::Str;
+use sordini_wire::message::fetch::FetchPartition;
+use sordini_wire::primitive::{Str, Uuid};
 
 /// How a request names a topic, kept beyond the request.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,6 +37,11 @@ pub enum TopicKey {
 }
 
 impl TopicKey {
+    /// The one of the two that a request's version has.
+    pub(crate) fn of(by_id: bool, name: &Str, id: Uuid) -> TopicKey {
+        if by_id { TopicKey::Id(TopicId(id.0)) } else { TopicKey::Name(name.detached()) }
+    }
+
     /// The same, as others name topics.
     pub fn as_ref(&self) -> TopicRef<'_> {
         match self {
@@ -62,6 +70,22 @@ pub struct Target {
     pub is_denied: bool,
     /// Who else has it, and is nearer to the asker.
     pub nearer: Option<NodeId>,
+}
+
+impl Target {
+    /// What a request asks of a partition.
+    pub(crate) fn of(topic: TopicKey, asked: &FetchPartition) -> Target {
+        Target {
+            topic,
+            partition: asked.partition,
+            offset: asked.fetch_offset,
+            leader_epoch: asked.current_leader_epoch,
+            last_fetched_epoch: asked.last_fetched_epoch,
+            bytes_max: asked.partition_max_bytes,
+            is_denied: false,
+            nearer: None,
+        }
+    }
 }
 
 /// What a fetch asks for besides its partitions.
@@ -159,8 +183,10 @@ pub struct Fetch {
     pub call: Call,
     /// What it asks for.
     pub options: FetchOptions,
-    /// Its partitions.
+    /// Its partitions, except the idle ones.
     pub targets: Vec<Target>,
+    /// All its partitions, if it has no session and some were idle.
+    pub(crate) layout: Option<Layout>,
     /// The session that shapes its answer.
     pub session: SessionUse,
     /// One per target, as of the last look.

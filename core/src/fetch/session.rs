@@ -309,7 +309,7 @@ impl FetchSessions {
     }
 
     /// Evicts a session if there is no room for another, of so many partitions, and one may go.
-    fn make_room(&mut self, now: Mono, partitions: usize, sessions_max: usize) -> bool {
+    pub(crate) fn make_room(&mut self, now: Mono, partitions: usize, sessions_max: usize) -> bool {
         if self.by_id.len() < sessions_max {
             return true;
         }
@@ -327,7 +327,7 @@ impl FetchSessions {
 }
 
 /// Whether no partition is named twice. That is cheaper to find out than to index them.
-fn are_distinct(targets: &[Target]) -> bool {
+pub(crate) fn are_distinct(targets: &[Target]) -> bool {
     let mut keys: Vec<_> = targets.iter().map(|target| (target.partition, &target.topic)).collect();
     keys.sort_unstable();
     keys.windows(2).all(|pair| pair[0] != pair[1])

@@ -3,6 +3,7 @@
 use super::{Reads, Source, gaps};
 use crate::config::lookup::Lookup;
 use crate::context::{Context, Local, Stage, Suspicion, Ticket, TurnContext};
+use crate::fetch::layout::Layout;
 use crate::fetch::{
     Fetch, FetchOptions, Outcome, PartRead, ReadError, Target, TopicKey, check_epoch,
 };
@@ -67,6 +68,7 @@ impl Reads {
         mut fetch: Fetch,
     ) -> Served {
         fetch.targets.extend(self.fetch_sessions.take_woken(fetch.session, fetch.call.id));
+        add_woken(&mut fetch);
         let look = self.read_partitions(
             replicas,
             (cx.local, cx.now(), Reader::Fetch(fetch.call.id.conn)),
@@ -95,7 +97,8 @@ impl Reads {
             }
             return Served::Waits(Wait::Fetch(Box::new(fetch)));
         }
-        let nothing_to_wait_for = !fetch.has_idle && fetch.reads.iter().all(|r| r.log.is_none());
+        let has_idle = fetch.has_idle || fetch.layout.as_ref().is_some_and(Layout::has_idle);
+        let nothing_to_wait_for = !has_idle && fetch.reads.iter().all(|r| r.log.is_none());
         let enough = look.bytes >= fetch.options.bytes_min;
         if over || look.urgent || nothing_to_wait_for || enough && !is_held {
             return self.fetch_response(replicas, cx, fetch);
@@ -370,6 +373,24 @@ impl Reads {
         };
         (read, op, behind)
     }
+}
+
+/// Adds the partitions that are no longer idle to the targets, in the order of the request: that
+/// decides which of them may exceed the limits.
+fn add_woken(fetch: &mut Fetch) {
+    let woken = fetch.layout.as_mut().map(Layout::take_woken).unwrap_or_default();
+    if woken.is_empty() {
+        return;
+    }
+    let (targets, reads) = (std::mem::take(&mut fetch.targets), std::mem::take(&mut fetch.reads));
+    let mut earlier = targets.into_iter().zip(reads);
+    let mut all = Vec::with_capacity(earlier.len() + woken.len());
+    for (index, target) in woken {
+        all.extend(earlier.by_ref().take(index - all.len()));
+        // An earlier read without a log is ignored.
+        all.push((target, PartRead::unknown(ReadError::NotLeader)));
+    }
+    (fetch.targets, fetch.reads) = all.into_iter().chain(earlier).unzip();
 }
 
 /// Gives a fetch `remote.fetch.max.wait.ms` for the object store, once.

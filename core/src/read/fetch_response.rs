@@ -1,6 +1,7 @@
 //! The Fetch response, built from what was read.
 
 use super::Reads;
+use super::idle_response::Partial;
 use crate::base::Needs;
 use crate::context::Context;
 use crate::fetch::session::SessionUse;
@@ -35,7 +36,7 @@ impl Reads {
         fetch: Fetch,
     ) -> Served {
         let (now, local, peers, waits) = (cx.now(), cx.local, &mut *cx.peers, &*cx.waits);
-        let Fetch { call, options, targets, session, reads, .. } = fetch;
+        let Fetch { call, options, targets, session, reads, layout, .. } = fetch;
         let session_id = match session {
             SessionUse::None => 0,
             SessionUse::Full { id } | SessionUse::Incremental { id } => id,
@@ -63,7 +64,8 @@ impl Reads {
             if let Some((log, next)) = log.filter(|_| read.remote.is_some()).zip(end_of(&read)) {
                 replicas.remote_cache.advance(log, Reader::Fetch(call.id.conn), next, now);
             }
-            let idle_on = log.filter(|_| is_caught_up(replicas, target, &read, options));
+            let idle_on =
+                log.filter(|_| session_id != 0 && is_caught_up(replicas, target, &read, options));
             let before = bytes;
             let mut data = partition_data(target, read, options, &mut files, &mut bytes);
             if let Some(log) = log.filter(|_| bytes > before) {
@@ -101,7 +103,13 @@ impl Reads {
             }
         }
         response.node_endpoints = leaders.into_values().map(endpoint).collect();
-        Served::after(needs, Response::Fetch(response, files))
+        match &layout {
+            None => Served::after(needs, Response::Fetch(response, files)),
+            Some(layout) => {
+                let read_committed = options.read_committed;
+                Partial { layout, read_committed, response, files }.respond(cx.waits, call, needs)
+            }
+        }
     }
 }
 
@@ -175,7 +183,7 @@ fn endpoint(broker: Broker) -> NodeEndpoint {
 }
 
 /// Adds a partition to the response. Adjacent partitions of one topic share an entry.
-fn push(
+pub(super) fn push(
     response: &mut FetchResponse,
     topic: &TopicKey,
     data: PartitionData,

@@ -3,6 +3,8 @@
 mod fetch;
 mod fetch_response;
 mod gaps;
+mod idle;
+mod idle_response;
 mod offsets;
 
 use crate::base::RequestId;
@@ -14,6 +16,7 @@ use crate::replicas::remote::Unavailable;
 use crate::seam::DiskResult;
 use crate::waits::{Served, Wait, Waits};
 use bytes::Bytes;
+use idle::IdleLogs;
 use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
 use smallvec::SmallVec;
@@ -23,6 +26,7 @@ use sordini_log::{Mono, Offset, Read};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reads {
     fetch_sessions: FetchSessions,
+    idle_logs: IdleLogs,
     /// The slots of offset lookups that wait for the object store.
     remote_searches: Vec<(RequestId, usize)>,
 }
@@ -76,15 +80,14 @@ impl Reads {
     /// Opens or continues the session of a fetch.
     pub(crate) fn open_session(
         &mut self,
-        replicas: &Replicas,
+        replicas: &mut Replicas,
         local: &Local,
         waits: &mut Waits,
         rng: &mut ChaCha8Rng,
         now: Mono,
         request: SessionRequest,
     ) -> Result<(SessionUse, Vec<Target>), SessionError> {
-        // A fetch must see what was acknowledged earlier in this turn.
-        self.wake_sessions(waits);
+        self.wake_idle(replicas, waits);
         sordini_log::cross_check!(
             self.fetch_sessions.idle(request.id).all(|(log, high_watermark)| {
                 replicas.partitions.leads(log)
@@ -96,16 +99,18 @@ impl Reads {
         self.fetch_sessions.open(now, request, max, || (rng.next_u32() >> 1) as i32)
     }
 
-    /// Tells the sessions which logs have moved, and wakes the fetches that wait for those.
-    fn wake_sessions(&mut self, waits: &mut Waits) {
+    /// The logs that have moved are no longer idle, and the fetches that wait for them are woken. A
+    /// new fetch calls this first: it must see what was acknowledged earlier in this turn.
+    fn wake_idle(&mut self, replicas: &mut Replicas, waits: &mut Waits) {
         while let Some(log) = waits.moved_logs().for_sessions.pop() {
             self.fetch_sessions.wake(log).into_iter().for_each(|id| waits.wake_fetch(id));
+            self.idle_logs.wake(replicas, waits, log);
         }
     }
 
     /// Evaluates again the fetches whose logs have moved.
     pub(crate) fn retry_fetches(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
-        self.wake_sessions(cx.waits);
+        self.wake_idle(replicas, cx.waits);
         if replicas.remote_cache.take_progress() {
             self.retry_searches(replicas, cx.local, cx.waits, cx.turn);
         }

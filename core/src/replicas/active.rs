@@ -64,9 +64,15 @@ impl ActiveLogs {
         self.idle_or(log, 0);
     }
 
-    /// A log was appended to: its idle time starts again.
+    /// A log needs heartbeats for a while: its idle time starts again.
     pub(super) fn mark_appended(&mut self, log: LogId) {
         *self.idle_or(log, 0) = 0;
+    }
+
+    /// A leader has new records. If it was quiescent, it is again in the first tick that finds them
+    /// on all followers, so a trickle costs one heartbeat for each append at most.
+    pub(super) fn wake_briefly(&mut self, log: LogId) {
+        self.idle_or(log, IDLE_TICKS - 1);
     }
 
     /// A log must exchange heartbeats. Returns whether it was quiescent.

@@ -202,7 +202,7 @@ impl Replicas {
         self.partitions.note_transactional(log);
         if self.appended.last() != Some(&log) {
             self.appended.push(log);
-            self.active.mark_appended(log);
+            self.active.wake_briefly(log);
         }
     }
 

@@ -109,6 +109,13 @@ impl Response {
 
 /// Encodes a response as a frame. `files` are the parts that the message names by their token.
 fn encode<M: Message>(call: Call, message: &M, files: &[Part]) -> Result<Body, EncodeError> {
+    let mut out = begin_frame::<M>(call);
+    message.encode(&mut out, call.version);
+    end_frame(out, files)
+}
+
+/// A frame with the header of a response.
+pub(crate) fn begin_frame<M: Message>(call: Call) -> Writer {
     let mut out = Writer::frame();
     out.i32(call.correlation);
     // The header of ApiVersions stays at version 0: the client does not know yet what the broker
@@ -116,7 +123,11 @@ fn encode<M: Message>(call: Call, message: &M, files: &[Part]) -> Result<Body, E
     if M::FLEXIBLE <= call.version && call.key != ApiKey::API_VERSIONS.0 {
         out.uvarint(0);
     }
-    message.encode(&mut out, call.version);
+    out
+}
+
+/// The parts of a frame, with `files` in place of their tokens.
+pub(crate) fn end_frame(out: Writer, files: &[Part]) -> Result<Body, EncodeError> {
     let mut parts: SmallVec<[Part; 2]> = SmallVec::new();
     for part in out.try_finish()? {
         parts.push(match part {

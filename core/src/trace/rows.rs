@@ -414,6 +414,7 @@ fields!(StorageConfig {
     cache_age_ms_max,
     write_bytes_min,
     write_linger_ms,
+    crowded_logs,
     piece_bytes_max,
     piece_grain_bytes,
     straight_bytes_min,

@@ -165,6 +165,9 @@ fn storage(chance: &mut Chance, out: &mut String, shape: &Shape) {
     if chance.odds(1, 6) {
         let _ = writeln!(out, "cache_age_ms_max = {}", chance.pick(&[100, 1000]));
     }
+    if size != "default" && chance.odds(1, 2) {
+        let _ = writeln!(out, "crowded_logs = {}", chance.below(3));
+    }
     if size == "default" && !chance.odds(1, 8) {
         // No run is long enough to fill the whole ring once, and every start reads it.
         let file = *chance.pick(&[1_u64 << 19, 1 << 20]);

@@ -31,6 +31,9 @@ impl World {
         let touched = self.ledger.configs.touched().filter(|(_, key)| *key == INTERVAL);
         let all = touched.flat_map(|setting| self.ledger.numbers(setting, 0, (0, i64::MAX)));
         let interval = all.fold(default, i64::max) as u64;
+        // In a crowd, small writes get entries only every so many bytes.
+        let is_thinned = self.all_marks().of(Mark::IndexThinned) > 0;
+        let thinned = if is_thinned { self.scenario.storage.write_bytes_min } else { 0 };
         let is_changed = |(_, key): (_, &str)| key.contains("index");
         let is_constant = !self.ledger.configs.touched().any(is_changed);
         let looks = self.looks.entry(INDEXES).or_default();
@@ -47,7 +50,7 @@ impl World {
             for (log, partition) in node.shard.node().partitions() {
                 let segments = node.shard.node().storage().segments(*log).iter();
                 for segment in segments.filter(|s| s.bytes > 0 && s.next > partition.start()) {
-                    let mut compared = compare(node, *log, segment, interval);
+                    let mut compared = compare(node, *log, segment, interval + thinned);
                     // A truncated segment keeps the entries of the batches that it has lost.
                     let is_plain = node.life == 1 && node.marks.of(Mark::LogTruncated) == 0;
                     if is_plain {

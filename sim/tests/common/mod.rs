@@ -22,6 +22,7 @@ pub fn tiny(seed: u64) -> StorageConfig {
         cache_age_ms_max: 30_000,
         write_bytes_min: 1 + chance.below(2000),
         write_linger_ms: 1 + chance.below(10),
+        crowded_logs: [64, 0, 64, 1][seed as usize % 4],
         piece_bytes_max: 500 + chance.below(3000),
         piece_grain_bytes: 1 + chance.below(300),
         straight_bytes_min: [u64::MAX, 1, 1, 2000][chance.index(4)],

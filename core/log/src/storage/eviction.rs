@@ -23,12 +23,37 @@ impl Arrivals {
         self.batches.push_back((log, next, now));
         self.expire_at.get_or_insert(now.after_ms(age_ms_max));
     }
+
+    /// Makes the oldest batch count as the newest.
+    fn pass_over(&mut self) {
+        let Some(&(.., newest)) = self.batches.back() else { return };
+        let oldest = self.batches.pop_front();
+        self.batches.extend(oldest.map(|(log, next, _)| (log, next, newest)));
+    }
 }
 
 impl Storage {
     /// Drops the oldest batches until the rest fits.
     pub(super) fn trim_cache(&mut self) {
-        while self.cached_bytes > self.config.cache_bytes_max && self.evict().is_some() {}
+        let (mut passes, bytes_max) = (self.cached.batches.len(), self.config.cache_bytes_max);
+        while self.cached_bytes > bytes_max {
+            // A busy log can make room, where the oldest batch would need a write of its own.
+            if passes > 0 && self.space.unwritten_bytes < bytes_max / 4 * 3 && self.oldest_lingers()
+            {
+                passes -= 1;
+                self.cached.pass_over();
+            } else if self.evict().is_none() {
+                return;
+            }
+        }
+    }
+
+    /// Whether the oldest batch waits for its segment in a crowd.
+    fn oldest_lingers(&self) -> bool {
+        self.writes.is_crowded(&self.config)
+            && self.cached.batches.front().is_some_and(|(id, next, _)| {
+                self.logs.get(id).is_some_and(|log| log.written < log.end.min(*next))
+            })
     }
 
     /// Drops old batches, so that a broker does not keep the memory of a load that is over.
@@ -39,7 +64,8 @@ impl Storage {
         let age_ms = self.config.cache_age_ms_max;
         for _ in 0..EXPIRED_MAX {
             let due = self.cached.batches.front().map(|(.., at)| at.after_ms(age_ms));
-            let Some(id) = due.filter(|due| *due <= now).and_then(|_| self.evict()) else {
+            let is_due = due.is_some_and(|due| due <= now) && !self.oldest_lingers();
+            let Some(id) = is_due.then(|| self.evict()).flatten() else {
                 // A steady trickle must not cost a turn for each batch.
                 self.cached.expire_at = due.map(|due| due.max(now.after_ms(age_ms / 32 + 1)));
                 let batches = &mut self.cached.batches;

@@ -37,6 +37,7 @@ mod sweep;
 #[cfg(test)]
 mod tests;
 mod truncate;
+mod waves;
 mod write;
 
 pub use crate::checkpoint::Section;
@@ -221,7 +222,8 @@ impl Storage {
         if !self.has_journal() {
             return None;
         }
-        let writes = self.writes.deadline(self.is_paced()).filter(|_| !self.space.waits());
+        let writes = [self.writes.deadline(&self.config, self.is_paced()), self.wave_due()];
+        let writes = writes.into_iter().flatten().min().filter(|_| !self.space.waits());
         let replaced = self.replaced.front().map(|(at, _, _)| *at);
         let sweep = self.sweep.deadline().filter(|_| self.is_serving());
         let times = [self.journal.deadline(), writes, self.space.deadline(), sweep];
@@ -264,7 +266,8 @@ impl Storage {
     pub fn delete(&mut self, log: LogId) -> GroupSeq {
         let seq = self.put(Frame::LogDelete { log });
         self.checkpointing.loses(log, seq);
-        let gone = self.logs.remove(&log).unwrap_or_else(|| panic!("{log} does not exist"));
+        let mut gone = self.logs.remove(&log).unwrap_or_else(|| panic!("{log} does not exist"));
+        self.writes.dequeue(&mut gone);
         self.checkpointing.progress(log, None);
         self.untold.remove(&log);
         self.spares.forget(log);
@@ -272,7 +275,7 @@ impl Storage {
         self.space.unwritten_bytes -= gone.appended_bytes - gone.written_bytes;
         let writer = &gone.writer;
         if writer.busy() {
-            self.writes.piece_gone();
+            self.writes.piece_gone(log);
         }
         // What a former life made is not this one's yet, and lies there all the same.
         let former = writer.unswept || writer.found;
@@ -325,6 +328,7 @@ impl Storage {
         }
         self.cached.push(log, head.next, now.mono, self.config.cache_age_ms_max);
         self.last_append = Some((log, head.next));
+        self.writes.appended_at = now.mono;
         self.cached_bytes += u64::from(head.bytes);
         self.space.unwritten_bytes += u64::from(head.bytes);
         seq
@@ -380,6 +384,7 @@ impl Storage {
         while let Some(log) = self.untold.first() {
             self.tell_all(*log);
         }
+        self.thin_indexes();
         let Storage { boot, journal, logs, removals, .. } = self;
         let lent = checkpointing::Lent { boot: *boot, journal, logs, removals };
         let behind = self.checkpointing.take(sections, lent);

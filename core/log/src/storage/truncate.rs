@@ -88,7 +88,7 @@ impl Storage {
         let seq = self.put(frame);
         let entry = self.logs.get_mut(&log).expect("the log exists");
         if entry.writer.busy() {
-            self.writes.piece_gone();
+            self.writes.piece_gone(log);
         }
         let mut gone = entry.truncate(seq, to);
         gone.segments.extend(entry.cut_cleaned(to));

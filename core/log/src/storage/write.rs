@@ -8,7 +8,12 @@
 //!
 //! Pieces that nothing waits for are *paced*: logs that fill at the same rate become due together,
 //! and their writes in a row would hold up the journal's syncs for many milliseconds.
+//!
+//! With more than `crowded_logs` waiting, a write each second would cost more than the records in
+//! it. Logs then linger for as long as appends go on, usually until the next checkpoint, which
+//! writes them in [waves](super::waves).
 
+use super::waves::Waves;
 use super::{Storage, StorageConfig};
 use crate::disk::{DiskErrorKind, DiskOk, DiskOp, DiskResult, Done, LogFile, OpKind, SegmentStep};
 use crate::id::{Generation, LogId, Offset};
@@ -19,13 +24,16 @@ use crate::storage::Note;
 use crate::time::{Mono, Now};
 use crate::tracked::Tracked;
 use crate::writer::{DirectoryOwner, DirectoryState, Progress};
-use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_btree::BTreeSet;
 use sordini_marks::Mark;
 use std::collections::VecDeque;
 
 /// The pause after a paced piece of the largest size, ns. In production that is 131 MB/s; under
 /// more load the backlog grows until it ends the pacing.
 const PAUSE_NS: u64 = 4_000_000;
+
+/// In a crowd, a log lingers up to so many more times `write_linger_ms`.
+const CROWDED_LINGERS: u64 = 60;
 
 /// The queues of logs that want to be written.
 #[derive(Clone, Debug, Default)]
@@ -39,24 +47,42 @@ pub(super) struct Writes {
     /// To be written at that time, if not sooner: whoever waits longest is in front. Logs that were
     /// written meanwhile are not taken out.
     dirty: VecDeque<(Mono, LogId)>,
-    /// Pieces under way.
+    /// How many logs still wait in that queue.
+    lingering: usize,
+    /// When any log was last appended to.
+    pub appended_at: Mono,
+    pub waves: Waves,
+    /// Pieces under way, except those of a wave.
     pieces: u32,
-    pieces_max: u32,
 }
 
 impl Writes {
-    pub fn deadline(&self, is_paced: bool) -> Option<Mono> {
+    pub fn deadline(&self, config: &StorageConfig, is_paced: bool) -> Option<Mono> {
         let earliest = if is_paced { self.paced_at } else { Mono(0) };
         let due = match self.paced.is_empty() {
-            true => self.dirty.front().map(|(due, _)| earliest.max(*due)),
+            true => self.dirty.front().map(|(due, _)| earliest.max(self.linger_end(config, *due))),
             false => Some(self.paced_at),
         };
-        due.filter(|_| self.pieces < self.pieces_max)
+        due.filter(|_| self.pieces < config.pieces_max)
+    }
+
+    /// Whether so many logs wait that none should be written for a few bytes.
+    pub fn is_crowded(&self, config: &StorageConfig) -> bool {
+        (self.lingering + self.waves.queued()) as u64 > config.crowded_logs
+    }
+
+    /// When a lingering log is written that would be `due` without a crowd.
+    fn linger_end(&self, config: &StorageConfig, due: Mono) -> Mono {
+        if !self.is_crowded(config) {
+            return due;
+        }
+        let latest = due.after_ms(config.write_linger_ms.saturating_mul(CROWDED_LINGERS));
+        self.appended_at.after_ms(config.write_linger_ms).clamp(due, latest)
     }
 
     /// Whether no piece is under way, and none stands ready.
     pub fn rest(&self) -> bool {
-        self.pieces == 0 && self.ready.is_empty() && self.paced.is_empty()
+        self.pieces == 0 && self.ready.is_empty() && self.paced.is_empty() && self.waves.rest()
     }
 
     /// Pieces that are under way or queued, except those that only wait for the pace.
@@ -64,12 +90,25 @@ impl Writes {
         self.pieces as usize + self.ready.len() + if is_paced { 0 } else { self.paced.len() }
     }
 
-    pub fn piece_gone(&mut self) {
-        self.pieces -= 1;
+    pub fn piece_gone(&mut self, id: LogId) {
+        if !self.waves.piece_gone(id) {
+            self.pieces -= 1;
+        }
+    }
+
+    /// A log no longer waits in any queue: its turn has come, or it was deleted.
+    pub fn dequeue(&mut self, log: &mut Log) {
+        let writer = &mut log.writer;
+        self.lingering -= usize::from(writer.due.take().is_some());
+        (writer.ready, writer.is_paced, writer.awaits_wave) = (false, false, false);
     }
 
     /// Puts the log into the queue where it belongs, if it wants to be written at all.
     pub fn queue(&mut self, now: Now, config: &StorageConfig, log: &mut Log) {
+        self.queue_among(now, config, log, self.is_crowded(config));
+    }
+
+    fn queue_among(&mut self, now: Now, config: &StorageConfig, log: &mut Log, is_crowded: bool) {
         if !log.wants_piece() || log.writer.ready {
             return;
         }
@@ -78,16 +117,22 @@ impl Writes {
         let unread = log.writer.owner != DirectoryOwner::Good;
         // What was begun is finished, over the ends of segments.
         let begun = log.written < log.writer.goal;
-        if log.is_straight() || unread || log.writer.target.is_some_and(|t| log.file_synced < t) {
+        let awaited = log.writer.target.is_some_and(|t| log.file_synced < t);
+        let joins_wave = is_crowded && !enough;
+        let due = now.mono.after_ms(config.write_linger_ms);
+        if log.is_straight() || unread || awaited && !joins_wave {
             log.writer.ready = true;
             self.ready.push_back(log.dir.log);
+        } else if awaited || joins_wave && log.lacks_files() {
+            // A checkpoint that had to make thousands of files might not end in time.
+            self.waves.push(due, log);
         } else if enough || begun {
             if !std::mem::replace(&mut log.writer.is_paced, true) {
                 self.paced.push_back(log.dir.log);
             }
         } else if log.writer.due.is_none() {
-            let due = now.mono.after_ms(config.write_linger_ms);
             log.writer.due = Some(due);
+            self.lingering += 1;
             self.dirty.push_back((due, log.dir.log));
         }
     }
@@ -103,9 +148,10 @@ impl Writes {
     ) {
         let wanted = |w: &&(Mono, LogId)| ids.contains(&w.1) && still_waits(logs, w);
         let first: Vec<_> = self.dirty.iter().filter(wanted).map(|(_, id)| *id).collect();
+        let is_crowded = ids.len() as u64 > config.crowded_logs;
         for id in first.iter().chain(ids) {
             if let Some(log) = logs.get_mut(id) {
-                self.queue(now, config, log);
+                self.queue_among(now, config, log, is_crowded);
             }
         }
     }
@@ -117,7 +163,7 @@ impl Writes {
         }
     }
 
-    fn next_paced(&mut self, logs: &BTreeMap<LogId, Log>) -> Option<LogId> {
+    fn next_paced(&mut self, logs: &Tracked<Log>) -> Option<LogId> {
         let mut queued = std::iter::from_fn(|| self.paced.pop_front());
         queued.find(|id| logs.get(id).is_some_and(|log| log.writer.is_paced))
     }
@@ -127,11 +173,16 @@ impl Writes {
     fn longest_waiting(
         &mut self,
         now: Now,
+        config: &StorageConfig,
         behind: bool,
-        logs: &BTreeMap<LogId, Log>,
+        logs: &Tracked<Log>,
     ) -> Option<LogId> {
         loop {
-            let next = self.dirty.pop_front_if(|(due, _)| behind || *due <= now.mono)?;
+            let next = *self.dirty.front()?;
+            if !behind && now.mono < self.linger_end(config, next.0) {
+                return None;
+            }
+            self.dirty.pop_front();
             if still_waits(logs, &next) {
                 return Some(next.1);
             }
@@ -140,7 +191,7 @@ impl Writes {
 }
 
 /// Whether the log was not written since it came to the queue.
-fn still_waits(logs: &BTreeMap<LogId, Log>, (due, id): &(Mono, LogId)) -> bool {
+fn still_waits(logs: &Tracked<Log>, (due, id): &(Mono, LogId)) -> bool {
     logs.get(id).is_some_and(|log| log.writer.due == Some(*due))
 }
 
@@ -148,7 +199,6 @@ impl Storage {
     /// Starts what may start: pieces of logs, steps of a checkpoint, things that a full disk
     /// refused.
     pub(super) fn pump(&mut self, now: Now, out: &mut Vec<DiskOp>) {
-        self.writes.pieces_max = self.config.pieces_max;
         self.release_spares(now, out);
         self.release_pinned(now, out);
         if self.space.must_wait(now) {
@@ -157,27 +207,40 @@ impl Storage {
         self.removals.submit(out);
         while self.writes.pieces < self.config.pieces_max {
             let Some(id) = self.next_to_write(now) else { break };
-            self.reuse_spare(now, id, out);
-            let Some(log) = self.logs.get_mut(&id) else { continue };
-            let missing = log.writer.directory == DirectoryState::Missing;
-            if missing && self.removals.hold_name(&log.dir.name) {
-                self.removals.wait_for_name(&log.dir);
-                continue;
-            }
-            if log.writer.owner == DirectoryOwner::Good {
-                log.writer.goal = log.synced;
-            }
-            let generation = log.generation(self.boot);
-            if log.start_piece(generation, &self.config, out) {
-                self.writes.pieces += 1;
-                let most = self.config.piece_bytes_max.max(1);
+            let most = self.config.piece_bytes_max.max(1);
+            if let Some(log) = self.start_piece(now, id, out) {
                 let bytes = if log.is_straight() { 0 } else { log.writer.piece_bytes().min(most) };
                 let paced_at = Mono(now.mono.0 + PAUSE_NS * bytes / most);
                 self.writes.paced_at = self.writes.paced_at.max(paced_at);
-                self.marks.mark_if(Mark::BatchSplit, log.writer.splits_a_batch());
+                self.writes.pieces += 1;
             }
         }
+        self.start_wave(now, out);
         self.checkpointing.step(self.durable, out);
+    }
+
+    /// Starts the next piece of a log whose turn has come. Returns the log if there was one.
+    pub(super) fn start_piece(
+        &mut self,
+        now: Now,
+        id: LogId,
+        out: &mut Vec<DiskOp>,
+    ) -> Option<&mut Log> {
+        self.reuse_spare(now, id, out);
+        let log = self.logs.get_mut(&id)?;
+        let missing = log.writer.directory == DirectoryState::Missing;
+        if missing && self.removals.hold_name(&log.dir.name) {
+            self.removals.wait_for_name(&log.dir);
+            return None;
+        }
+        if log.writer.owner == DirectoryOwner::Good {
+            log.writer.goal = log.synced;
+        }
+        if !log.start_piece(log.generation(self.boot), &self.config, out) {
+            return None;
+        }
+        self.marks.mark_if(Mark::BatchSplit, log.writer.splits_a_batch());
+        Some(log)
     }
 
     fn next_to_write(&mut self, now: Now) -> Option<LogId> {
@@ -187,12 +250,12 @@ impl Storage {
             None => {
                 // Those that have lingered come first, or busy logs could starve them.
                 let behind = self.is_behind() && self.writes.paced.is_empty();
-                let waited = self.writes.longest_waiting(now, behind, &self.logs);
+                let waited = self.writes.longest_waiting(now, &self.config, behind, &self.logs);
                 waited.or_else(|| self.writes.next_paced(&self.logs))?
             }
         };
         if let Some(log) = self.logs.get_mut(&id) {
-            (log.writer.ready, log.writer.is_paced, log.writer.due) = (false, false, None);
+            self.writes.dequeue(log);
         }
         Some(id)
     }
@@ -252,7 +315,7 @@ impl Storage {
             }
         }
         self.log(id).invariants();
-        self.writes.piece_gone();
+        self.writes.piece_gone(id);
         if matches!(step, SegmentStep::Looked | SegmentStep::Made) {
             self.sweep.next(&self.logs, &self.removals, out);
         }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::fetch::session::SessionUse;
+use crate::waits::Wait;
 use sordini_wire::message::fetch::FetchResponse;
 
 /// A session in which the client has read all of these empty topics.
@@ -76,6 +77,79 @@ fn another_isolation_level_or_new_metadata_make_all_partitions_active() {
         topic.into_iter().for_each(|topic| rig.create(topic, &[]));
         rig.send(&next, FETCH);
         assert_eq!(idle_partitions(&mut rig, next.session_id), 0);
+    }
+}
+
+/// A fetch without a session of so many empty topics, which it creates.
+fn sessionless(rig: &mut Rig, topics: usize) -> FetchRequest {
+    let names: Vec<_> = (0..topics).map(|n| format!("t{n}")).collect();
+    names.iter().for_each(|name| rig.create(name, &[]));
+    let topics = names.iter().flat_map(|name| fetch(name, 0).topics).collect();
+    FetchRequest { topics, session_epoch: -1, ..fetch("", 0) }
+}
+
+fn produce_beside(rig: &mut Rig, topic: &str) {
+    let bytes = frame(&produce(topic, batch(Codec::None, 0, b"value")), PRODUCE);
+    rig.turn(Event::Bytes { conn: ConnId(2), bytes });
+}
+
+/// The topics that the waiting fetch reads and watches.
+fn targets(rig: &mut Rig) -> Vec<String> {
+    let waits = &mut rig.shard.node.waits;
+    let id = waits.idle_fetches()[0];
+    let Some(Wait::Fetch(fetch)) = waits.get_mut(id) else { panic!("it was listed") };
+    assert_eq!(fetch.watches().count(), fetch.targets.len());
+    let name = |target: &crate::fetch::Target| match &target.topic {
+        crate::fetch::TopicKey::Name(name) => name.to_string(),
+        id => panic!("{id:?}"),
+    };
+    fetch.targets.iter().map(name).collect()
+}
+
+#[test]
+fn a_fetch_without_a_session_reads_only_the_partitions_that_have_news() {
+    for topics in [10, 100] {
+        let mut rig = Rig::new();
+        let request = FetchRequest { min_bytes: 200, ..sessionless(&mut rig, topics) };
+        rig.turn(opened(ConnId(2)));
+        produce_beside(&mut rig, "t5");
+        rig.send(&request, FETCH);
+        assert_eq!(targets(&mut rig), ["t5"]);
+        produce_beside(&mut rig, "t2");
+        assert_eq!(targets(&mut rig), ["t2", "t5"]);
+        produce_beside(&mut rig, "t7");
+        let response = rig.answer(CONN, FETCH).expect("three records are enough");
+        let all = summary(&response);
+        assert!(all.iter().map(|(name, ..)| *name).eq(request.topics.iter().map(|t| &*t.topic)));
+        let with_records: Vec<_> = all.iter().filter(|(.., has)| *has).map(|t| t.0).collect();
+        assert_eq!(with_records, ["t2", "t5", "t7"]);
+    }
+}
+
+#[test]
+fn idle_partitions_get_the_response_that_reading_them_gives() {
+    let mut rig = Rig::new();
+    let mut request = FetchRequest { max_wait_ms: 0, ..sessionless(&mut rig, 4) };
+    for topic in ["t0", "t1"] {
+        assert_eq!(rig.produce(topic, batch(Codec::None, 0, b"value")), 0);
+    }
+    request.topics[0].partitions[0].fetch_offset = 1;
+    request.topics[2].partitions[0].current_leader_epoch = 99;
+    let missing = FetchPartition { partition: 1, ..request.topics[3].partitions[0].clone() };
+    request.topics[3].partitions.push(missing);
+    for topic in &mut request.topics {
+        topic.topic_id = rig.shard.node.metadata().topic(&topic.topic).expect("created").id.into();
+    }
+    for version in FetchRequest::VERSIONS {
+        for isolation_level in [0, 1] {
+            let request = FetchRequest { isolation_level, ..request.clone() };
+            // A partition that is named twice counts once, and has all of them read.
+            let mut twice = request.clone();
+            twice.topics.push(request.topics[0].clone());
+            let read: FetchResponse = rig.ask(&twice, version);
+            assert_eq!(rig.ask::<_, FetchResponse>(&request, version), read, "v{version}");
+            assert_eq!(read.responses.len(), 4);
+        }
     }
 }
 

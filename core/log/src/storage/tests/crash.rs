@@ -18,10 +18,6 @@ fn tight() -> StorageConfig {
     StorageConfig { journal, ..config() }
 }
 
-fn rig(disk: Mem) -> Rig {
-    Rig::with(disk, tight())
-}
-
 /// What a run promised and what it tried.
 #[derive(Clone, Debug, Default)]
 struct Ledger {
@@ -139,8 +135,9 @@ fn nothing_left_over(rig: &mut Rig, story: &str) {
     assert_eq!(found, dirs, "{story}");
 }
 
-fn crash_everywhere(power: bool) {
-    let mut whole = rig(Mem::default());
+fn crash_everywhere(power: bool, crowded_logs: u64) {
+    let rig_on = |disk| Rig::with(disk, StorageConfig { crowded_logs, ..tight() });
+    let mut whole = rig_on(Mem::default());
     let mut ledger = Ledger::default();
     whole.boot();
     whole.run();
@@ -148,7 +145,7 @@ fn crash_everywhere(power: bool) {
     assert_eq!(whole.fatal(), None);
     for fuel in 0..whole.done {
         let story = format!("power {power}, dead after {fuel} of {} operations", whole.done);
-        let mut rig = rig(Mem::default());
+        let mut rig = rig_on(Mem::default());
         let mut ledger = Ledger::default();
         rig.fuel = fuel;
         rig.boot();
@@ -163,7 +160,7 @@ fn crash_everywhere(power: bool) {
             disk.lose_power();
         }
         // The first recovery also dies at some point, the second must make do with what it left.
-        let mut dying = crash::rig(disk.clone());
+        let mut dying = rig_on(disk.clone());
         dying.fuel = fuel % 23;
         dying.boot();
         dying.run();
@@ -174,7 +171,7 @@ fn crash_everywhere(power: bool) {
         }
         for (disk, what) in [(disk, "first"), (left, "second")] {
             let story = format!("{story}, {what} recovery");
-            let mut rig = crash::rig(disk);
+            let mut rig = rig_on(disk);
             rig.boot();
             rig.run();
             assert!(rig.recovered().is_some(), "{story}: {:?}", rig.notes);
@@ -188,7 +185,7 @@ fn crash_everywhere(power: bool) {
             check(&mut rig, &ledger, durable, &story);
             nothing_left_over(&mut rig, &story);
             let logs = |rig: &Rig| rig.recovered().map(|r| r.logs.clone());
-            let mut again = crash::rig(rig.disk.clone());
+            let mut again = rig_on(rig.disk.clone());
             again.boot();
             again.run();
             assert_eq!(logs(&rig), logs(&again), "{story}: recovery of a recovered image");
@@ -199,10 +196,15 @@ fn crash_everywhere(power: bool) {
 
 #[test]
 fn killed_after_every_operation() {
-    crash_everywhere(false);
+    crash_everywhere(false, 64);
 }
 
 #[test]
 fn power_lost_after_every_operation() {
-    crash_everywhere(true);
+    crash_everywhere(true, 64);
+}
+
+#[test]
+fn power_lost_after_every_operation_of_the_waves() {
+    crash_everywhere(true, 0);
 }

@@ -5,6 +5,7 @@ mod checking;
 mod checkpoints;
 mod cleanup;
 mod crash;
+mod crowds;
 mod directory;
 mod lookups;
 mod lost;
@@ -54,6 +55,7 @@ pub fn config() -> StorageConfig {
         cache_age_ms_max: 30_000,
         write_bytes_min: 4 << 10,
         write_linger_ms: 5,
+        crowded_logs: 64,
         piece_bytes_max: 8 << 10,
         piece_grain_bytes: 512,
         straight_bytes_min: u64::MAX,
