@@ -129,6 +129,15 @@ groups:
           description: The node's log names the operation. Check its disk and CPU.
           runbook_url: docs/runbook.md#diskstalled
 
+      - alert: SordiniEventLoopBusy
+        expr: rate(sordini_event_loop_busy_seconds_total[5m]) > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The event loop of {{ $labels.instance }} is nearly saturated"
+          description: More cores will not help this node. Add nodes, or send larger batches.
+          runbook_url: docs/runbook.md#eventloopbusy
+
       - alert: SordiniCorruptionFound
         expr: increase(sordini_corrupt_ranges_total[1h]) > 0
         labels: {severity: warning}

@@ -122,7 +122,8 @@ fn a_line_that_the_topic_does_not_take_ends_the_input_there() {
 #[test]
 fn a_line_that_breaks_another_rule_ends_the_input_too() {
     let dir = scratch();
-    let shell = Shell::new(dir.path());
+    // From level 4 on, the journal has no limit.
+    let shell = Shell { broker: Broker::start(dir.path(), &["--set", "feature.level.max=3"]) };
     shell.ok("topic create compacted --partitions 3 --config cleanup.policy=compact");
     let out = shell.run("produce compacted -k :", "a:1\nb:2\nno key\nc:3\n");
     let said = text(&out.stderr);

@@ -22,9 +22,10 @@ const CHUNK_BYTES_MAX: u64 = 64 << 20;
 pub struct MemoryBudget(pub u64);
 
 impl MemoryBudget {
-    /// The configured budget, or one that suits the memory that this process may use.
+    /// The configured budget, or one that suits this node's share of the memory.
     pub fn of(config: &BrokerConfig) -> MemoryBudget {
-        config.memory_budget_bytes.map_or_else(|| Self::within(limit(Path::new("/"))), MemoryBudget)
+        let share = || limit(Path::new("/")).map(|bytes| bytes / u64::from(config.machine_nodes));
+        config.memory_budget_bytes.map_or_else(|| Self::within(share()), MemoryBudget)
     }
 
     /// The other half is for partitions, connections and the page cache.

@@ -14,11 +14,11 @@ const CORES_MIN: usize = 4;
 /// All of them feed one event loop, so more are unlikely to help.
 const DEFAULT_MAX: usize = 8;
 
-/// The configured number, or one that suits the cores that this process may use.
+/// The configured number, or one that suits this node's cores.
 pub fn count(config: &BrokerConfig) -> usize {
     match config.network_threads {
         Some(given) => MAX.min(given as usize),
-        None => match std::thread::available_parallelism().map_or(1, usize::from) {
+        None => match crate::cores::count(config) {
             ..CORES_MIN => 0,
             cores => DEFAULT_MAX.min(cores / 2),
         },

@@ -8,6 +8,7 @@ use crate::cluster_log::ClusterLog;
 use crate::readiness::Gate;
 pub use crate::stages::Stages;
 use crate::stages::{CommitTimes, Sampler};
+use rustix::time::{ClockId, clock_gettime};
 use sordini_core::Shard;
 use sordini_core::base::store_status::StoreStatus;
 use sordini_core::counts::Times;
@@ -51,6 +52,8 @@ pub struct Report {
     pub events: EventCounts,
     /// Event-loop time spent on this report.
     pub loop_time: Duration,
+    /// CPU time of the event loop's thread since its start.
+    pub loop_busy: Duration,
 }
 
 /// Counts of the core's facts.
@@ -322,6 +325,7 @@ impl<M: HasShard> Reporting<M> {
             if pending.whole {
                 report.store = self.machine.shard().node().store_status(now.mono);
             }
+            report.loop_busy = clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default();
             report.stages = self.sampler.stages();
             let oldest = self.groups.front().map(|(_, since)| now.mono - *since);
             report.pending_sync = oldest.unwrap_or_default();

@@ -137,6 +137,7 @@ impl Bound {
         let defaults = Options::default();
         let options = Options {
             network_threads: network_threads::count(&config),
+            worker_threads: crate::cores::count(&config) / 2,
             file_bytes_max: memory.file_bytes(),
             peers: config.addresses.clone(),
             peer_hosts: certificates.peer_hosts(),
@@ -195,7 +196,9 @@ impl Bound {
     pub fn open_reserving(mut self, descriptors: u64) -> Result<Server> {
         let Setup { data, config, options, memory, waker, roster, .. } = &mut self.setup;
         let waker = waker.clone();
-        let disk = RealDisk::open(data, Default::default(), Arc::new(move || waker.ring()))?;
+        let read_threads = crate::cores::readers(config);
+        let disk_options = sordini_disk::Options { read_threads, ..Default::default() };
+        let disk = RealDisk::open(data, disk_options, Arc::new(move || waker.ring()))?;
         if let Some(roster) = roster {
             // A full disk must not prevent the start; the next start then repeats the discovery.
             roster.store(data).unwrap_or_else(|error| tracing::warn!("{error:#}"));
@@ -269,6 +272,7 @@ impl Setup {
             ("journal.bytes", journal_bytes),
             (DEDUPE, self.memory.dedupe_bytes().min(dedupe_max.expect("a number in the table"))),
             ("memory.budget.bytes", self.memory.0 + self.tiering_memory.0),
+            (crate::cores::READERS_KEY, crate::cores::readers(&self.config) as u64),
             (network_threads::KEY, self.options.network_threads as u64),
         ];
         let unset = of_machine.into_iter().filter(|(key, _)| !self.config.given.contains_key(*key));

@@ -4,6 +4,7 @@
 //! higher one is returned as an event, and handled here. Handlers and the shard call the
 //! components directly.
 
+mod batch_sizes;
 mod clients;
 mod compat;
 mod dynamic;
@@ -42,6 +43,7 @@ use crate::replicas::Replicas;
 use crate::seam::{Completion, DiskError, Done, FileSlice, Lane, Outbox};
 use crate::validation::Unfit;
 use crate::waits::{Served, Wait, Waits};
+use batch_sizes::BatchSizes;
 use clients::Clients;
 use dynamic::DynamicSettings;
 use rand_chacha::ChaCha8Rng;
@@ -72,6 +74,7 @@ pub struct Node {
     pub(crate) reads: Reads,
     pub(crate) deliveries: Deliveries,
     settings: DynamicSettings,
+    batch_sizes: BatchSizes,
     /// When the next tick of the cluster is due.
     tick_at: Mono,
 }
@@ -101,6 +104,7 @@ impl Node {
             reads: Reads::default(),
             deliveries: Deliveries::default(),
             settings: DynamicSettings::default(),
+            batch_sizes: BatchSizes::default(),
             tick_at: Mono::default(),
         }
     }
@@ -121,7 +125,9 @@ impl Node {
 
     /// Puts changed dynamic broker settings into effect.
     pub fn apply_dynamic_settings(&mut self, out: &mut Outbox) {
-        self.settings.apply(&self.replicas.metadata, &self.local, out);
+        if self.settings.apply(&self.replicas.metadata, &self.local, out) {
+            self.batch_sizes.check(&self.replicas, &self.local, &mut out.facts);
+        }
     }
 
     /// Starts recovery.

@@ -81,7 +81,7 @@ pub enum Event {
     /// The object store has responded.
     Store(Box<StoreCompletion>),
     /// A [`Job::Check`] is done: the batch as its log is to have it.
-    Checked { log: LogId, epoch: u32, result: Result<Batch, Unfit> },
+    Checked { log: LogId, number: u32, result: Result<Batch, Unfit> },
     /// A [`Job::Compact`] is done.
     Compacted { number: u64, output: Result<Output, DiskError> },
     /// Somebody wants a checkpoint that has all that came before, however empty the journal is.
@@ -230,8 +230,8 @@ pub struct PeerAddresses {
 #[derive(Clone, Debug)]
 #[allow(missing_docs, clippy::large_enum_variant)] // a variant says what its fields are; moved once
 pub enum Job {
-    /// A look at the records of a batch for this log, which has one at a time per leader epoch.
-    Check { log: LogId, epoch: u32, check: Check },
+    /// A look at the records of a batch for this log. No other such job has its number.
+    Check { log: LogId, number: u32, check: Check },
     /// A piece of a segment, for the cleaning with this number.
     Compact { number: u64, task: Task },
 }
@@ -240,7 +240,9 @@ impl Job {
     /// Does it, which takes up to some seconds.
     pub fn run(self) -> Event {
         match self {
-            Job::Check { log, epoch, check } => Event::Checked { log, epoch, result: check.run() },
+            Job::Check { log, number, check } => {
+                Event::Checked { log, number, result: check.run() }
+            }
             Job::Compact { number, task } => Event::Compacted { number, output: task.run() },
         }
     }

@@ -6,6 +6,7 @@
 mod audit;
 mod entry;
 mod intake;
+mod logins;
 mod ordering;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -33,6 +34,7 @@ use audit::Trail;
 use bytes::Bytes;
 use entry::{Dismissal, Entered};
 use intake::{Demand, Intake};
+use logins::Logins;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Room, StorageConfig};
 use sordini_marks::{Mark, MarkCounts};
@@ -66,6 +68,7 @@ pub struct Shard {
     /// Those who are held back until then.
     held_back: BTreeSet<(Mono, ConnId)>,
     intake: Intake,
+    logins: Logins,
     /// Requests that were answered, counted.
     requests: Requests,
     /// Denials and failed logins, counted.
@@ -98,6 +101,7 @@ impl Shard {
             dismissals: BTreeMap::new(),
             held_back: BTreeSet::new(),
             intake: Intake::default(),
+            logins: Logins::default(),
             requests: Requests::default(),
             refusals: Refusals::default(),
             audit: Trail::default(),
@@ -151,6 +155,11 @@ impl Shard {
         &self.requests
     }
 
+    /// The expected time of all validations on the event loop since the start, ns.
+    pub fn inline_validation_ns(&self) -> u64 {
+        self.node.replicas.validation.inline_ns()
+    }
+
     /// Denials and failed logins since the start.
     pub fn refusals(&self) -> Refusals {
         self.refusals
@@ -178,6 +187,10 @@ impl Shard {
                 }
             };
             let is_asked = self.node.config().sasl(session.listener).is_some();
+            if is_asked && !self.logins.admits(session) {
+                session.hold(frame, now.mono);
+                break;
+            }
             match if is_asked { self.enter(now, id, &frame, out) } else { Ok(Entered::AsUsual) } {
                 Ok(Entered::AsUsual) => {}
                 Ok(Entered::Answered) => continue,
@@ -434,6 +447,9 @@ impl Shard {
     fn settle(&mut self, now: Now, out: &mut Outbox) {
         self.dismiss(now.mono, out);
         self.let_go(now.mono);
+        while let Some(conn) = self.logins.next() {
+            self.serve(now, conn, out);
+        }
         loop {
             self.node.deliver_messages(&mut context(now, out));
             self.serve_peers(now, out);
@@ -574,8 +590,8 @@ impl Machine for Shard {
         match event {
             Event::Boot => self.node.boot(&mut ctx),
             Event::Disk(completion) => self.node.disk(&mut ctx, completion),
-            Event::Checked { log, epoch, result } => {
-                self.node.checked(&mut ctx, (log, epoch), result)
+            Event::Checked { log, number, result } => {
+                self.node.checked(&mut ctx, (log, number), result)
             }
             Event::Compacted { number, output } => self.node.compacted(&mut ctx, number, output),
             Event::Tick => self.node.tick(&mut ctx),
@@ -641,6 +657,9 @@ impl Machine for Shard {
         self.node.flush(&mut context(now, out));
         self.settle(now, out);
         self.audit.end_turn(&self.node);
+        self.logins.end_turn();
+        self.node.replicas.validation.end_turn();
+        self.node.replicas.assess_reserve(&self.node.peers);
         self.node.replicas.flush_store(&self.node.local, now.mono, out);
         if self.node.replicas.speaks_to_peers(&self.node.local) {
             self.node.peers.flush(now.mono, out);
@@ -650,7 +669,8 @@ impl Machine for Shard {
     fn deadline(&self) -> Option<Mono> {
         let dismissal = self.dismissals.keys().next().map(|(at, _)| *at);
         let release = self.held_back.first().map(|(at, _)| *at);
-        [self.node.deadline(), dismissal, release, self.unread_until, self.intake.deadline()]
+        let (intake, logins) = (self.intake.deadline(), self.logins.deadline());
+        [self.node.deadline(), dismissal, release, self.unread_until, intake, logins]
             .into_iter()
             .flatten()
             .min()

@@ -23,6 +23,8 @@ pub struct Snapshot {
     pub parked: usize,
     /// Batches that wait for workers.
     pub queued: usize,
+    /// Their size, and that of the batches that workers still have.
+    pub queued_bytes: u64,
     /// Fetches that wait for data or for reads.
     pub fetches: usize,
     /// What share sessions and their partitions take, in bytes.
@@ -86,6 +88,7 @@ impl Snapshot {
             stalled: stalled + held,
             parked,
             queued: node.replicas.validation.batches(),
+            queued_bytes: node.replicas.validation.bytes(),
             reads: node.replicas.disk_tasks.count(),
             fetches: fetches + node.deliveries.waiting(),
             share_memory: node.deliveries.memory(),

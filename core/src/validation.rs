@@ -112,6 +112,21 @@ impl Check {
         }
     }
 
+    /// Like [`Check::run_if_short`] within `left_ns`, from which it subtracts what it has taken.
+    pub(crate) fn run_within(self, left_ns: &mut u64) -> Tried {
+        if self.is_long(*left_ns) {
+            return Tried::Long(self);
+        }
+        let expected_ns = if self.looks() { self.expected_ns() } else { 0 };
+        let tried = self.run_if_short(*left_ns);
+        *left_ns = match tried {
+            Tried::Done(_) => left_ns.saturating_sub(expected_ns),
+            // It has decompressed for as long as it could.
+            Tried::Long(_) => 0,
+        };
+        tried
+    }
+
     /// Whether it must be expected to take longer than `limit_ns`.
     pub fn is_long(&self, limit_ns: u64) -> bool {
         self.looks() && self.bytes_within(limit_ns).is_none()

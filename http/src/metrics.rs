@@ -168,6 +168,8 @@ pub fn page(
         report.rows().filter_map(|r| if let Row::ClientMetrics(r) = r { Some(r) } else { None });
     let pushed = pushed.map(|row| (row, report.requested_metrics(row)));
     clients::write(&mut text, &pushed.collect::<Vec<_>>());
+    let (help, busy) = ("CPU time of the event loop.", report.loop_busy.as_secs_f64());
+    text.one("sordini_event_loop_busy_seconds_total", "counter", help, busy);
     text.one(
         "sordini_report_seconds",
         "gauge",

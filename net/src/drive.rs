@@ -34,7 +34,7 @@ pub async fn drive<M: Machine, H: Host>(
         // First, so that no signal is missed while threads start.
         alarm: Alarm::new(waker.clone(), options.signals)?,
         network: Network::new(listeners, waker.clone(), options.clone())?,
-        workers: Workers::new(waker.clone()),
+        workers: Workers::new(waker.clone(), options.worker_threads),
         store: StoreQueue::new(options.store.clone(), waker.clone()),
         waker,
         options,

@@ -115,6 +115,8 @@ pub struct Options {
     /// Threads for sockets and TLS, named `network-N`. With 0, the machine's thread does their
     /// work; madsim supports nothing else.
     pub network_threads: usize,
+    /// The most threads of each pool of workers; each pool has at least one, and a limit of its own.
+    pub worker_threads: usize,
     /// Where the other nodes of the cluster listen for each other, each as `host:port`.
     pub peers: BTreeMap<NodeId, String>,
     /// The hosts that a peer's certificate may name. The loop keeps them up to date.
@@ -155,6 +157,7 @@ impl Default for Options {
     fn default() -> Options {
         Options {
             network_threads: 0,
+            worker_threads: 1,
             peers: BTreeMap::new(),
             peer_hosts: Default::default(),
             peer_tls: None,

@@ -4,19 +4,25 @@
 //! each kind has a pool of its own, and the one never waits for the other. A pool starts a thread
 //! only when all that it has are busy: many brokers never need any. With the process they end,
 //! whatever they are doing; a machine that still waits for a job does not say that it is drained.
+//!
+//! Waking a thread costs about as much as a small validation. So the short jobs of a turn go in
+//! bundles, whose results return together.
 
 use crate::os;
 use crate::waker::{LoopWaker, lock};
 use sordini_core::seam::{self, Event, Job};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::thread;
 
 /// A job that is expected to take longer is a slow one, ns.
 const QUICK_NS_MAX: u64 = 20_000_000;
 
-/// Most threads of each pool; below that, a pool may have half as many as there are processors.
+/// A bundle ends once its jobs are expected to take so long, ns.
+const BUNDLE_NS: u64 = 500_000;
+
+/// Most threads of each pool.
 const QUICK_THREADS_MAX: usize = 16;
 const SLOW_THREADS_MAX: usize = 8;
 
@@ -26,8 +32,8 @@ const SLOW_NICENESS: i32 = 5;
 /// See the module.
 pub(crate) struct Workers {
     done: Arc<Done>,
-    quick: Pool<Job>,
-    slow: Pool<Job>,
+    quick: Pool<Vec<Job>>,
+    slow: Pool<Vec<Job>>,
 }
 
 /// Results on their way to the loop.
@@ -38,15 +44,16 @@ struct Done {
 
 impl Workers {
     /// No thread yet.
-    pub fn new(waker: LoopWaker) -> Workers {
+    pub fn new(waker: LoopWaker, threads: usize) -> Workers {
         let done = Arc::new(Done { events: Mutex::default(), waker });
         let pool = |name, threads_max: usize, niceness| {
             let done = done.clone();
-            let deliver = move |event| {
-                lock(&done.events).push(event);
+            let deliver = move |events: Vec<Event>| {
+                lock(&done.events).extend(events);
                 done.waker.ring();
             };
-            Pool::new(name, (processors() / 2).clamp(1, threads_max), niceness, Job::run, deliver)
+            let run = |jobs: Vec<Job>| jobs.into_iter().map(Job::run).collect();
+            Pool::new(name, threads.clamp(1, threads_max), niceness, run, deliver)
         };
         let quick = pool("quick-work", QUICK_THREADS_MAX, 0);
         let slow = pool("slow-work", SLOW_THREADS_MAX, SLOW_NICENESS);
@@ -61,18 +68,24 @@ impl Workers {
 
 impl seam::Workers for Workers {
     fn submit(&mut self, jobs: &mut Vec<Job>) {
+        let (mut bundle, mut bundle_ns) = (Vec::new(), 0);
         for job in jobs.drain(..) {
-            let is_slow = job.expected_ns() > QUICK_NS_MAX;
-            let pool = if is_slow { &mut self.slow } else { &mut self.quick };
-            pool.submit(job);
+            let ns = job.expected_ns();
+            if ns > QUICK_NS_MAX {
+                self.slow.submit(vec![job]);
+                continue;
+            }
+            bundle.push(job);
+            bundle_ns += ns;
+            if bundle_ns >= BUNDLE_NS {
+                self.quick.submit(std::mem::take(&mut bundle));
+                bundle_ns = 0;
+            }
+        }
+        if !bundle.is_empty() {
+            self.quick.submit(bundle);
         }
     }
-}
-
-/// Asked once, because the answer comes from the files of the cgroup.
-fn processors() -> usize {
-    static COUNT: OnceLock<usize> = OnceLock::new();
-    *COUNT.get_or_init(|| thread::available_parallelism().map_or(1, usize::from))
 }
 
 /// Threads that start as they are needed, and end when the pool is dropped.
@@ -89,8 +102,8 @@ struct Shared<J> {
     jobs: Mutex<Receiver<J>>,
     /// Jobs that wait or run.
     pending: AtomicUsize,
-    work: fn(J) -> Event,
-    deliver: Box<dyn Fn(Event) + Send + Sync>,
+    work: fn(J) -> Vec<Event>,
+    deliver: Box<dyn Fn(Vec<Event>) + Send + Sync>,
 }
 
 impl<J: Send + 'static> Pool<J> {
@@ -98,8 +111,8 @@ impl<J: Send + 'static> Pool<J> {
         name: &'static str,
         threads_max: usize,
         niceness: i32,
-        work: fn(J) -> Event,
-        deliver: impl Fn(Event) + Send + Sync + 'static,
+        work: fn(J) -> Vec<Event>,
+        deliver: impl Fn(Vec<Event>) + Send + Sync + 'static,
     ) -> Pool<J> {
         let (jobs, receiver) = channel();
         let (pending, deliver) = (AtomicUsize::new(0), Box::new(deliver));
@@ -145,10 +158,10 @@ impl<J> Shared<J> {
     }
 
     fn run(&self, job: J) {
-        let event = (self.work)(job);
+        let events = (self.work)(job);
         // First, so that the job that follows from this result finds the thread free.
         self.pending.fetch_sub(1, Ordering::Relaxed);
-        (self.deliver)(event);
+        (self.deliver)(events);
     }
 }
 
@@ -174,7 +187,7 @@ mod tests {
         let (results, done) = channel();
         let work = |barrier: Arc<Barrier>| {
             barrier.wait();
-            Event::Tick
+            vec![Event::Tick]
         };
         let mut pool = Pool::new("test", 3, 0, work, move |_| results.send(()).unwrap());
         let finish = || done.recv_timeout(Duration::from_secs(60)).expect("a result");

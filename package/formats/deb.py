@@ -57,6 +57,7 @@ def make(release: Release) -> list[Path]:
             CONFIG: File((ROOT / "package/server.properties").read_bytes(), 0o640),
             "usr/bin/sordini": program(binary.path),
             "usr/lib/systemd/system/sordini.service": copy(ROOT / "package/sordini.service"),
+            "usr/lib/systemd/system/sordini@.service": copy(ROOT / "package/sordini@.service"),
             "usr/share/bash-completion/completions/sordini": release.completion("bash"),
             "usr/share/fish/vendor_completions.d/sordini.fish": release.completion("fish"),
             "usr/share/zsh/vendor-completions/_sordini": release.completion("zsh"),

@@ -10,7 +10,7 @@ from .source import LICENSE, ROOT, VERSION, Release, monitoring
 
 def make(release: Release) -> list[Path]:
     documents = monitoring() | {"LICENSE": LICENSE}
-    for name in ("server.properties", "sordini.service"):
+    for name in ("server.properties", "sordini.service", "sordini@.service"):
         documents[name] = copy(ROOT / "package" / name)
     shared = {
         "share/bash-completion/completions/sordini": release.completion("bash"),

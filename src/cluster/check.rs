@@ -1,5 +1,6 @@
 //! `sordini cluster check`: whether a cluster is healthy, or whether a node can be stopped.
 
+mod racks;
 mod rules;
 
 use super::status::NAMED_MAX;
@@ -10,6 +11,7 @@ use crate::store;
 use crate::store::issues::{Issue, Issues, judge};
 use anyhow::{Result, ensure};
 use clap::Args;
+use racks::Target;
 use serde_json::json;
 use std::time::{Duration, Instant};
 
@@ -18,16 +20,18 @@ pub const EXAMPLES: &str = "\
 Examples:
   sordini cluster check                          name what is down, under-replicated or lost
   sordini cluster check --wait 300               wait until a restarted node has caught up
-  sordini cluster check --can-stop 2 --wait 300  wait until node 2 can be stopped safely";
+  sordini cluster check --can-stop 2 --wait 300  wait until node 2 can be stopped safely
+  sordini cluster check --can-stop rack:a        whether all nodes of rack a can be stopped";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// `sordini cluster check`
 #[derive(Args, Debug)]
 pub struct CheckArgs {
-    /// Check instead that the metadata quorum and every partition stay writable without this node
-    #[arg(long, value_name = "NODE")]
-    can_stop: Option<i32>,
+    /// Check instead that the metadata quorum and every partition stay writable without this node,
+    /// or without all nodes of a rack
+    #[arg(long, value_name = "NODE|rack:NAME")]
+    can_stop: Option<Target>,
     /// With --can-stop, accept the outage of partitions that need all their replicas: those with
     /// one or two, or with min.insync.replicas equal to their replication factor
     #[arg(long, requires = "can_stop")]
@@ -45,8 +49,8 @@ pub struct CheckArgs {
 /// Runs the command. It fails if the check does.
 pub fn run(args: &CheckArgs) -> Result<()> {
     let Issues { problems, warnings } = wait(args)?;
-    let (passed, failed) = match args.can_stop {
-        Some(id) => (format!("node {id} can be stopped"), format!("node {id} cannot be stopped")),
+    let (passed, failed) = match &args.can_stop {
+        Some(what) => (format!("{what} can be stopped"), format!("{what} cannot be stopped")),
         None => ("the cluster is healthy".into(), "the cluster is not healthy".into()),
     };
     if !args.json {
@@ -84,10 +88,8 @@ fn wait(args: &CheckArgs) -> Result<Issues> {
 
 fn check(args: &CheckArgs) -> Result<Issues> {
     let survey = survey::take(&args.broker, Configs::Read)?;
-    if let Some(id) = args.can_stop {
-        let known: Vec<i32> = survey.nodes.keys().copied().collect();
-        ensure!(known.contains(&id), "there is no node {id}; the nodes are {known:?}");
-        let problems = rules::stop(&survey, id, args.allow_unavoidable);
+    if let Some(target) = &args.can_stop {
+        let problems = rules::stop(&survey, &target.nodes(&survey)?, args.allow_unavoidable);
         return Ok(Issues { problems, warnings: Vec::new() });
     }
     let mut issues = match survey.controller {
@@ -99,6 +101,7 @@ fn check(args: &CheckArgs) -> Result<Issues> {
     };
     issues.problems.splice(..0, rules::health(&survey));
     issues.warnings.extend(rules::single_replicas(&survey));
+    issues.warnings.extend(racks::majorities(&survey));
     Ok(issues)
 }
 

@@ -28,6 +28,19 @@ tests:
           - {labels: '{alertname="SordiniPeerUnreachable"}', value: 1}
           - {labels: '{alertname="SordiniUnderReplicated"}', value: 1}
 
+  - name: one event loop is saturated
+    interval: 1m
+    input_series:
+      - series: sordini_event_loop_busy_seconds_total{job="s", instance="a"}
+        values: 0+57x20
+      - series: sordini_event_loop_busy_seconds_total{job="s", instance="b"}
+        values: 0+40x20
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 18m
+        exp_samples:
+          - {labels: '{alertname="SordiniEventLoopBusy"}', value: 1}
+
   - name: a quick restart fires nothing
     interval: 1m
     input_series:

@@ -24,12 +24,17 @@ pub(crate) use settings::Settings;
 
 use crate::builder::Layout;
 use crate::jwks;
+use crate::memory::MemoryBudget;
 use crate::store::StoreChoice;
 use anyhow::Result;
 use properties::Blame;
+use sordini_core::config::batch_size::BatchBounds;
+use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::fate::Verdict;
 use std::collections::BTreeMap;
 use std::path::Path;
+
+const MESSAGE_BYTES: &str = "message.max.bytes";
 
 /// What a broker would make of a configuration.
 #[derive(Debug)]
@@ -78,6 +83,9 @@ fn validate(
         Ok(settings) => {
             let verified = settings.verify().and_then(|(config, certificates)| {
                 http = settings.http(&config, &certificates);
+                if let Some(why) = batch_size_warning(&config) {
+                    outcomes.insert(MESSAGE_BYTES.into(), ("warning", why));
+                }
                 jwks::check(&config).blame("")?;
                 StoreChoice::new(&given, &settings, &config, &Default::default())
             });
@@ -90,6 +98,13 @@ fn validate(
         }
     }
     Ok((ConfigReport { keys: outcomes, errors, ports }, store, http))
+}
+
+/// What the running broker would log about `message.max.bytes` at the latest feature level.
+fn batch_size_warning(config: &BrokerConfig) -> Option<String> {
+    let bytes = config.given.get(MESSAGE_BYTES)?.trim().parse().ok()?;
+    BatchBounds::new(config.request_bytes_max.into(), Some(MemoryBudget::of(config).0))
+        .warning(bytes)
 }
 
 /// The result of testing an object store.

@@ -472,6 +472,31 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "any response that precedes its commit",
     },
     Mutant {
+        id: "L01",
+        change: "compaction starts only with room for its input, on top of the reserve",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
+        id: "L02",
+        change: "validated batches are appended in the order in which workers finish them",
+        known_from: "any thread pool behind an ordered queue",
+    },
+    Mutant {
+        id: "L03",
+        change: "the result of a validation from an earlier leader epoch is accepted",
+        known_from: "any completion that outlives its owner",
+    },
+    Mutant {
+        id: "L04",
+        change: "the bytes of a validation that outlives its leadership are never released",
+        known_from: "any budget that is returned on one path only",
+    },
+    Mutant {
+        id: "L05",
+        change: "each batch of a turn gets the whole time for validation on the event loop",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
         id: "M01",
         change: "a wave of small segment writes syncs its files before it appends to them",
         known_from: "any batching that reorders writes and syncs",

@@ -7,10 +7,8 @@ use super::refusal::Refusal;
 use super::{Stop, groups};
 use crate::acl::{Kind, Operation};
 use crate::base::{Call, Need};
-use crate::group;
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
-use sordini_log::Room;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest as Request, AlterShareGroupOffsetsResponse as Response,
@@ -43,9 +41,7 @@ fn alter(
 ) -> Result<(Need, Vec<ResponseTopic>), Refusal> {
     let id = &request.group_id;
     groups::admit_named(node, ctx, Operation::Read, id).map_err(Refusal::explained)?;
-    if node.room() == Room::ReadOnly {
-        return Err(group::Refusal::NotAvailable.into());
-    }
+    groups::check_space(node, id)?;
     let (mut starts, mut responses) = (Vec::new(), Vec::new());
     for asked in &request.topics {
         let may_read = node.rights(ctx).may(Operation::Read, Kind::Topic, &asked.topic_name);

@@ -6,10 +6,11 @@
 //! A member that is told nothing new is answered at once, whatever the disk does. Refused: what
 //! says too little or contradicts itself (INVALID_REQUEST), an unknown assignor
 //! (UNSUPPORTED_ASSIGNOR), a regular expression that is none (INVALID_REGULAR_EXPRESSION), and what
-//! the group itself does not take. On a full disk nobody joins (COORDINATOR_NOT_AVAILABLE): clients
-//! try again.
+//! the group itself does not take. Once groups have used their part of a full disk's reserve, a
+//! join gets COORDINATOR_NOT_AVAILABLE.
 
 use super::Stop;
+use super::groups::check_space;
 use crate::acl::{Kind, Operation};
 use crate::base::{Call, Needs};
 use crate::config::group_coordinator::GroupSettings;
@@ -17,7 +18,6 @@ use crate::group::consumer::{Heard, check_pattern};
 use crate::group::{Leaves, consumer};
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
-use sordini_log::Room;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
@@ -54,8 +54,12 @@ pub fn handle(
     if let Err((code, words)) = check(call.version, &node.config().groups, &request) {
         return Ok(Served::now(refused(code, Some(words))));
     }
-    if request.member_epoch == JOINS && node.room() == Room::ReadOnly {
-        return Ok(Served::now(refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, None)));
+    if request.member_epoch == JOINS
+        && let Err(why) = check_space(node, &request.group_id)
+    {
+        let error_message = why.text();
+        let response = ConsumerGroupHeartbeatResponse { error_message, ..refused(why.code, None) };
+        return Ok(Served::now(response));
     }
     let client = ctx.request.client.clone();
     let heard = node.coordinate(ctx, &request.group_id, |groups, turn| {

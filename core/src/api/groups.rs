@@ -1,4 +1,4 @@
-//! Checks that the APIs of share and streams groups have in common.
+//! Checks that the APIs of groups have in common.
 
 use super::metadata::NOT_ASKED;
 use super::refusal::Refusal;
@@ -8,7 +8,7 @@ use crate::group::consumer::Refused;
 use crate::group::{self, Beat, Groups, Turn};
 use crate::metadata::FeatureLevel;
 use crate::node::{Node, TurnContext};
-use sordini_log::Room;
+use crate::replicas::GroupWriter;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::primitive::Str;
 
@@ -16,6 +16,8 @@ use sordini_wire::primitive::Str;
 pub(super) const JOINS: i32 = 0;
 /// The longest ID of a share group's member: a UUID with hyphens.
 const MEMBER_ID_BYTES_MAX: usize = 36;
+const DISK_FULL: &str = "The coordinator's disk is full, and groups have used their part of its \
+    reserve. Delete topics or groups, lower retention, or enlarge the disk.";
 
 impl From<group::Refusal> for Refusal {
     fn from(why: group::Refusal) -> Refusal {
@@ -63,8 +65,16 @@ pub(super) fn admit_heartbeat(
 ) -> Result<(), Refusal> {
     admit(node, ctx, Operation::Read, group)?;
     check_visible(node, ctx, topics)?;
-    let is_full = epoch == JOINS && node.room() == Room::ReadOnly;
-    (!is_full).then_some(()).ok_or(group::Refusal::NotAvailable.into())
+    if epoch == JOINS { check_space(node, group) } else { Ok(()) }
+}
+
+/// Whether a full disk still takes a write of this group.
+pub(super) fn check_space(node: &Node, group: &str) -> Result<(), Refusal> {
+    let has_space = node.replicas.has_space_for(GroupWriter::NewGroup)
+        || node.replicas.has_space_for(GroupWriter::Group)
+            && node.coordinators.may_know_group(&node.replicas, group);
+    let full = || Refusal::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, DISK_FULL);
+    has_space.then_some(()).ok_or_else(full)
 }
 
 /// Whether the client may know of all these topics.

@@ -37,7 +37,7 @@ pub fn handle(
         () if !session.contains(&request.session_timeout_ms) => {
             Some(ErrorCode::INVALID_SESSION_TIMEOUT)
         }
-        () => None,
+        () => super::groups::check_space(node, &request.group_id).err().map(|why| why.code),
     };
     let member = request.member_id.clone();
     if let Some(code) = wrong {

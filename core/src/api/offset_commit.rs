@@ -17,7 +17,6 @@ use crate::group::offsets::{Commit, Committer};
 use crate::metadata::{Topic, TopicId};
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
-use sordini_log::Room;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitResponse,
@@ -120,8 +119,8 @@ fn commit(
     request: &OffsetCommitRequest,
     commits: Vec<Commit>,
 ) -> (Result<(), ErrorCode>, Needs) {
-    if node.room() == Room::ReadOnly {
-        return (Err(ErrorCode::COORDINATOR_NOT_AVAILABLE), Needs::none());
+    if let Err(why) = super::groups::check_space(node, &request.group_id) {
+        return (Err(why.code), Needs::none());
     }
     let who = Committer {
         member: &request.member_id,

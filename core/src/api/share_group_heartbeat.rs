@@ -2,7 +2,8 @@
 //!
 //! A member gets its partitions with its first heartbeat. One that is told nothing new is answered
 //! at once. Rejected: an incomplete request (INVALID_REQUEST), a group of another type
-//! (GROUP_ID_NOT_FOUND), and a join on a full disk (COORDINATOR_NOT_AVAILABLE).
+//! (GROUP_ID_NOT_FOUND), and a join once groups have used their part of a full disk's reserve
+//! (COORDINATOR_NOT_AVAILABLE).
 
 use super::Stop;
 use super::groups::{JOINS, admit_heartbeat, beat, check_member_id};

@@ -18,7 +18,6 @@ use crate::metadata::TopicId;
 use crate::node::{Node, TurnContext};
 use crate::txn::Producer;
 use crate::waits::Served;
-use sordini_log::Room;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::offset_commit::OffsetCommitRequestPartition;
 use sordini_wire::message::txn_offset_commit::{
@@ -126,8 +125,8 @@ fn commit(
     if request.group_id.is_empty() {
         return Ok(Err(ErrorCode::INVALID_GROUP_ID));
     }
-    if node.room() == Room::ReadOnly {
-        return Ok(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
+    if let Err(why) = super::groups::check_space(node, &request.group_id) {
+        return Ok(Err(why.code));
     }
     let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let log = match node.coordinators.offsets_log(&node.replicas, &request.group_id) {

@@ -101,6 +101,10 @@ pub struct BrokerConfig {
     pub connections_idle_ms_max: Option<u64>,
     /// `num.network.threads`; none leaves the choice to the program.
     pub network_threads: Option<u32>,
+    /// `num.disk.read.threads`; none leaves the choice to the program.
+    pub read_threads: Option<u32>,
+    /// `machine.nodes`.
+    pub machine_nodes: u32,
     /// `memory.budget.bytes`; none leaves the choice to the program.
     pub memory_budget_bytes: Option<u64>,
     /// `log.retention.check.interval.ms`: how often old segments are looked for.
@@ -349,6 +353,8 @@ impl BrokerConfig {
             connections,
             connections_idle_ms_max: u64::try_from(number("connections.max.idle.ms")).ok(),
             network_threads: value("num.network.threads").map(|_| small("num.network.threads")),
+            read_threads: value("num.disk.read.threads").map(|_| small("num.disk.read.threads")),
+            machine_nodes: small("machine.nodes"),
             memory_budget_bytes: value(MEMORY_BUDGET).map(|_| number(MEMORY_BUDGET) as u64),
             retention_check_ms: number("log.retention.check.interval.ms") as u64,
             producer_check_ms,

@@ -53,7 +53,11 @@ impl Admin<'_> {
             ("compression.type", "producer".to_owned()),
             ("segment.bytes", segment_bytes.to_string()),
         ];
-        self.check_new_name(name)?;
+        match self.check_new_name(name) {
+            // Without it, no group could drain the disk.
+            Err(TopicError::DiskFull) => {}
+            checked => checked?,
+        }
         self.create_placed_topic(name, self.place_internal(partitions, INTERNAL_REPLICAS)?, set)
     }
 

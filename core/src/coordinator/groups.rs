@@ -382,6 +382,13 @@ impl Coordinators {
         (Str::of(OFFSETS_TOPIC), partition_of(group, count))
     }
 
+    /// False if this node is the coordinator of a group, and does not have it.
+    pub(crate) fn may_know_group(&self, replicas: &Replicas, group: &str) -> bool {
+        let index = self.groups.runtime.coordinator_of(replicas, group).ok();
+        let groups = index.and_then(|index| self.groups.runtime.from(index));
+        groups.is_none_or(|(_, groups)| groups.contains(group))
+    }
+
     /// The log with the offsets of a group.
     ///
     /// # Errors

@@ -6,7 +6,7 @@ use crate::base::Needs;
 use crate::context::Context;
 use crate::group::Refusal;
 use crate::peers::frame::Query;
-use crate::replicas::Replicas;
+use crate::replicas::{GroupWriter, Replicas};
 use crate::share::messages::{Message, StateError, StateRequest, Tag, WindowKey};
 use sordini_raft::NodeId;
 
@@ -91,6 +91,9 @@ impl Coordinators {
             if Some(leader_epoch) < known_epoch);
         // A topic that these metadata lack must be deleted, and not too new.
         if is_deposed || !replicas.metadata.has_seen(key.log) {
+            return None;
+        }
+        if !replicas.has_space_for(GroupWriter::Group) {
             return None;
         }
         let served = self.coordinate(replicas, cx, &key.group, |groups, turn| match request {

@@ -400,6 +400,11 @@ impl Groups {
         self.memory + self.pending.memory()
     }
 
+    /// Whether there is a group with this ID.
+    pub(crate) fn contains(&self, id: &str) -> bool {
+        self.groups.contains_key(id)
+    }
+
     fn remove(&mut self, id: &str) {
         self.share_groups.remove(id);
         self.memory -= self.groups.remove(id).map_or(0, |group| group.memory);

@@ -26,15 +26,15 @@ use sordini_btree::BTreeMap;
 use sordini_log::clean::{
     Aborted, CleanPoint, Cleaned, Cleaning, NewestOffsets, Output, Plan, Step,
 };
-use sordini_log::disk::{DiskOk, Found, OpKind};
+use sordini_log::disk::{DiskOk, FileName, Found, OpKind};
 use sordini_log::segment::Segment;
 use sordini_log::span::Spans;
-use sordini_log::{Epoch, Generation, LogId, Mono, Offset};
+use sordini_log::{Epoch, Generation, LogId, Mono, Offset, Room};
 use sordini_raft::consensus::ReplicaId;
-use space::Pause;
-use survey::{Choice, Survey};
+use space::{Pause, Shortfall, has_room_in_stage};
+use survey::{Choice, Survey, segments_to_end};
 
-/// How soon the logs are checked after a coordinator's log has rolled, ms.
+/// How soon the logs are checked after a coordinator's log has rolled, or on a full disk, ms.
 const HURRIED_MS: u64 = 1000;
 /// How long a repair waits for a cleaning of its log, and the cleaner then for the repair, ms.
 const REPAIR_WAIT_MS: u64 = 1000;
@@ -70,6 +70,7 @@ struct LogState {
     /// A cleaning has failed on bytes that may lie below the log start. Those are never marked or
     /// repaired, so the next one must not read them.
     skips_trimmed: bool,
+    shortfall: Option<Shortfall>,
 }
 
 /// A cleaning under way.
@@ -97,6 +98,12 @@ struct ActiveCleaning {
     decision: Option<(Offset, Mono)>,
     /// Since when a repair of the log has been waiting for it.
     blocks_repair_since: Option<Mono>,
+    /// How far it is to clean.
+    until: Offset,
+    /// What it has written, or was about to write, for the current source.
+    source_output_bytes: u64,
+    /// Whether it has left a stage as it was, for lack of space.
+    has_skipped: bool,
 }
 
 /// Bytes that the disk was asked to read or write.
@@ -153,7 +160,8 @@ impl Maintenance {
         local: &Local,
         ctx: &mut TurnContext<'_>,
     ) {
-        if let Some(at) = replicas.store.take_rolled_at() {
+        let is_full = replicas.storage().room() == Room::ReadOnly;
+        if let Some(at) = replicas.store.take_rolled_at().or(is_full.then_some(ctx.now.mono)) {
             self.compactor.look_at =
                 self.compactor.look_at.map(|next| next.min(at.after_ms(HURRIED_MS)));
         }
@@ -220,7 +228,7 @@ impl Maintenance {
         choice: &Choice,
     ) -> bool {
         let log = choice.log;
-        let segments = replicas.storage().segments(log);
+        let segments = segments_to_end(replicas.storage(), log);
         let behind = segments.iter().skip(1).map(|next| next.base);
         let all = segments.iter().copied().zip(behind).take(choice.segments);
         let faulty = replicas.storage().faulty(log);
@@ -239,7 +247,7 @@ impl Maintenance {
             return false;
         }
         let largest = sources.iter().map(|(s, _)| s.bytes).max();
-        if !largest.is_some_and(|bytes| self.has_space_to_clean(replicas, ctx, log, bytes)) {
+        if !largest.is_some_and(|bytes| self.has_space_to_clean(replicas, ctx, choice, bytes)) {
             return false;
         }
         if !replicas.detach_aborted_index(ctx, log) {
@@ -259,7 +267,11 @@ impl Maintenance {
             aborted.add(one.producer_id, one.first, one.marker);
         }
         let first = sources[0].0.name();
-        let skips = self.compactor.logs.get(&log).is_some_and(|state| state.skips_trimmed);
+        let state = self.compactor.logs.entry(log).or_default();
+        if let Some(shortfall) = &mut state.shortfall {
+            shortfall.until = shortfall.until.max(until);
+        }
+        let skips = state.skips_trimmed;
         let find_start = skips.then(|| replicas.storage().old_piece(log, start, 1)).flatten();
         let find_start = find_start.filter(|(_, segment, ..)| *segment == first);
         let plan = Plan {
@@ -295,6 +307,9 @@ impl Maintenance {
             horizon_max,
             decision: None,
             blocks_repair_since: None,
+            until,
+            source_output_bytes: 0,
+            has_skipped: false,
         });
         self.continue_cleaning(replicas, local, ctx, step);
         true
@@ -321,11 +336,12 @@ impl Maintenance {
                     Some(point) => self.apply_decision(replicas, point.horizon),
                     None => return self.decide(replicas, ctx, through),
                 },
-                // Counting what is written a second time leaves half of the space to producers.
                 Step::Space { bytes, written } => {
-                    match replicas.storage().has_room_for(ctx.now, bytes + written) {
-                        true => work.cleaning.go_on(),
-                        false => work.cleaning.end_stage(),
+                    if has_room_in_stage(replicas.storage(), ctx.now, bytes, written) {
+                        work.source_output_bytes = 0;
+                        work.cleaning.go_on()
+                    } else {
+                        work.cleaning.end_stage()
                     }
                 }
                 Step::Stage { sources, segments } => {
@@ -337,17 +353,43 @@ impl Maintenance {
                     let cleaned = Cleaned { round, sources, segments, point, mended };
                     return replicas.store.finish_rewrite(log, cleaned);
                 }
-                Step::Done(cleaned) => {
-                    let (log, point) = (work.log, cleaned.point);
-                    let is_complete = work.decided.is_none_or(|d| d.through == point.through);
-                    let state = self.compactor.logs.entry(log).or_default();
-                    (state.exact, state.skips_trimmed) = (is_complete.then_some(point), false);
-                    self.compactor.work = None;
-                    self.compactor.look_at = Some(ctx.now.mono);
-                    return replicas.store.finish_rewrite(log, cleaned);
-                }
+                Step::Done(cleaned) => return self.finish_cleaning(replicas, ctx, cleaned),
             };
         }
+    }
+
+    /// Has the last stage replace its sources.
+    fn finish_cleaning(
+        &mut self,
+        replicas: &mut Replicas,
+        ctx: &mut TurnContext<'_>,
+        mut cleaned: Cleaned,
+    ) {
+        let work = self.compactor.work.take().expect("a cleaning is under way");
+        let (log, storage) = (work.log, replicas.storage());
+        // A log's segments must reach its end. Only a replica that has copied its last records
+        // after a later cleaning can lose all of them here.
+        let shortens_log = storage.segments(log).last().is_some_and(|last| {
+            cleaned.sources.contains(&last.name())
+                && cleaned.segments.last().is_none_or(|new| new.next < last.next)
+        });
+        if shortens_log || cleaned.sources.is_empty() {
+            let files = cleaned.segments.iter().flat_map(|segment| segment.files());
+            let unlink =
+                |file| OpKind::Unlink { file: FileName::Log(storage.dir(log).clone(), file) };
+            let unlinks = files.map(unlink).collect();
+            return replicas.store.abandon_rewrite(log, unlinks, ctx.disk);
+        }
+        let state = self.compactor.logs.entry(log).or_default();
+        if work.has_skipped {
+            (cleaned.point, state.exact) = (storage.clean_point(log), None);
+        } else {
+            let is_complete = work.decided.is_none_or(|d| d.through == cleaned.point.through);
+            state.exact = is_complete.then_some(cleaned.point);
+            (state.skips_trimmed, state.shortfall) = (false, None);
+        }
+        self.compactor.look_at = Some(ctx.now.mono);
+        replicas.store.finish_rewrite(log, cleaned);
     }
 
     /// Submits disk operations of a cleaning, or holds them if it is throttled.
@@ -367,7 +409,14 @@ impl Maintenance {
             work.held = Some((at, ops));
             return;
         }
-        (work.moved, work.outstanding) = (Moved::new(&ops, now), ops.len());
+        let moved = Moved::new(&ops, now);
+        if ops.iter().any(|op| matches!(op, OpKind::Write { .. })) {
+            work.source_output_bytes += moved.bytes;
+            if moved.bytes > replicas.storage().room_with_reserve(ctx.now) {
+                return self.skip_stage(replicas, ctx);
+            }
+        }
+        (work.moved, work.outstanding) = (moved, ops.len());
         for op in ops {
             replicas.disk_tasks.submit(&replicas.partitions, ctx, op, Ticket::Compaction(number));
         }

@@ -35,6 +35,8 @@ impl FeatureLevel {
     pub const STORE_REPAIR: FeatureLevel = FeatureLevel(4);
     /// Probes of the object store, signed uploads and moves; version 5 of the metadata section.
     pub const CUSTODY: FeatureLevel = FeatureLevel(4);
+    /// Batches beyond `journal.file.bytes`, which the followers of earlier levels refuse.
+    pub const LARGE_BATCHES: FeatureLevel = FeatureLevel(4);
     /// The highest level that this build supports. Nothing may be gated on it, because it moves.
     pub const LATEST: FeatureLevel = FeatureLevel(4);
 

@@ -22,11 +22,11 @@ pub(super) struct DynamicSettings {
 }
 
 impl DynamicSettings {
-    /// Follows the committed metadata. Cheap if those have not changed.
-    pub fn apply(&mut self, metadata: &Metadata, local: &Local, out: &mut Outbox) {
+    /// Follows the committed metadata. Returns whether those have changed, and is cheap if not.
+    pub fn apply(&mut self, metadata: &Metadata, local: &Local, out: &mut Outbox) -> bool {
         let end = metadata.end();
         if self.end.replace(end) == Some(end) {
-            return;
+            return false;
         }
         let resources = [Some(local.config.node_id), None].map(Resource::broker);
         let mut has_changed = false;
@@ -65,6 +65,7 @@ impl DynamicSettings {
             self.limits = limits.clone();
             out.net.push(NetOp::Limit(Box::new(limits)));
         }
+        true
     }
 }
 

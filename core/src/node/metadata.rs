@@ -26,6 +26,7 @@ impl Node {
         if self.replicas.metadata.feature_level() > level {
             enforce_level(&self.replicas.metadata, &self.local, &mut self.peers);
         }
+        self.batch_sizes.check_changes(&self.replicas, &self.local, &changes.effects, ctx.facts);
         for effect in changes.effects {
             match effect {
                 Effect::Members { dir, topic, name, partition: index, config, members, begins } => {

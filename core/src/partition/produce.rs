@@ -2,7 +2,7 @@
 //! gets its place in the log, and goes to the journal.
 //!
 //! Where a look at its records would take too long, it goes to a worker first, and comes back with
-//! [`Partition::append_checked`]. Then it meets the producer's window again: as it is now.
+//! `append_checked`. Then it meets the producer's window again: as it is now.
 
 use super::check::{DECOMPRESSED_BYTES_MAX, Tried};
 use super::producers::Verdict;
@@ -26,6 +26,15 @@ fn fits(batch: &Batch, max: usize) -> Result<(), Refusal> {
         size if size > max => Err(BatchError::TooLarge { size, max }.into()),
         _ => Ok(()),
     }
+}
+
+/// What the node grants a batch, whatever its topic allows.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Allowance {
+    /// Its size.
+    pub batch_bytes: usize,
+    /// The time for its validation on this thread, ns. What it takes is subtracted.
+    pub validation_ns: u64,
 }
 
 /// A batch that was appended, or that was appended before.
@@ -97,11 +106,12 @@ impl Partition {
 
     /// Appends one batch of a producer, whose CRC was checked, unless a look at its records takes
     /// long. Nothing changes if it is refused.
-    pub fn append(
+    pub(crate) fn append(
         &mut self,
         now: Now,
         batch: Batch,
         limits: &Limits,
+        allowance: &mut Allowance,
         storage: &mut Storage,
     ) -> Result<Taken, Refusal> {
         // A duplicate first: what was appended once must not be refused when it comes again, though the clock or
@@ -118,34 +128,34 @@ impl Partition {
                 self.remember(&batch, storage.wall(now), producers_max);
             }
         );
-        // Whatever the topic allows, a batch must lie in one file of the journal.
-        let check = fits(&batch, storage.batch_bytes_max()).and_then(|()| self.check(now, batch));
+        let check = fits(&batch, allowance.batch_bytes).and_then(|()| self.check(now, batch));
         let marks = &mut storage.marks;
         marks.mark_if(Mark::Recompressed, check.as_ref().is_ok_and(|check| check.codec.is_some()));
-        let checked = match check.map(|check| check.run_if_short(limits.check_ns_max)) {
+        let checked = match check.map(|check| check.run_within(&mut allowance.validation_ns)) {
             Ok(Tried::Long(check)) => return Ok(Taken::Long(check)),
             Ok(Tried::Done(checked)) => checked.map_err(Refusal::from),
             Err(why) => Err(why),
         };
-        self.finish(now, checked, judged, limits, storage).map(Taken::Appended)
+        self.finish(now, checked, judged, limits, *allowance, storage).map(Taken::Appended)
     }
 
-    /// Whether a look at the records of a batch must be expected to take long.
-    pub fn is_long(&self, now: Now, batch: Batch, limits: &Limits) -> bool {
-        self.check(now, batch).is_ok_and(|check| check.is_long(limits.check_ns_max))
+    /// The validation of a batch, if it must be expected to take longer than `limit_ns`.
+    pub(crate) fn long_check(&self, now: Now, batch: Batch, limit_ns: u64) -> Option<Check> {
+        self.check(now, batch).ok().filter(|check| check.is_long(limit_ns))
     }
 
     /// Appends a batch whose records a worker has looked at.
-    pub fn append_checked(
+    pub(crate) fn append_checked(
         &mut self,
         now: Now,
         batch: Batch,
         limits: &Limits,
+        allowance: Allowance,
         storage: &mut Storage,
     ) -> Result<Appended, Refusal> {
         match self.judge(&batch, &mut storage.marks) {
             Ok(Some(known)) => Ok(known),
-            judged => self.finish(now, Ok(batch), judged, limits, storage),
+            judged => self.finish(now, Ok(batch), judged, limits, allowance, storage),
         }
     }
 
@@ -156,6 +166,7 @@ impl Partition {
         checked: Result<Batch, Refusal>,
         judged: Result<Option<Appended>, Refusal>,
         limits: &Limits,
+        allowance: Allowance,
         storage: &mut Storage,
     ) -> Result<Appended, Refusal> {
         storage.marks.mark_if(Mark::BatchRefused, checked.is_err());
@@ -165,7 +176,7 @@ impl Partition {
         mutant!(K06, (), self.remember(&batch, storage.wall(now), producers_max));
         self.check_transaction(&batch)?;
         // In another codec it has another size, and what is stored must obey the topic too; so it is in Kafka.
-        let longest = storage.batch_bytes_max().min(self.config.message_bytes_max as usize);
+        let longest = allowance.batch_bytes.min(self.config.message_bytes_max as usize);
         fits(&batch, longest)?;
         let by_broker = self.config.timestamp_type == TimestampType::LogAppendTime;
         let append_time = by_broker.then_some(now.wall.0);

@@ -1,8 +1,8 @@
-//! Batches of one partition that wait for their turn: the first is with a worker, who looks at its
-//! records, or has come back and waits for room; the others came after it and must stay behind it.
+//! The batches of one partition that wait for validation, or behind one that does.
 //!
-//! A partition has one batch with the workers at most, as Kafka looks at one at a time. So its log
-//! says which job a result belongs to, and each batch is judged by what those before it left.
+//! Several may be with the workers at once, each under the number of its job. Results arrive in any
+//! order, and batches leave only from the front. So each meets the producer state that those before
+//! it have left.
 
 use crate::base::RequestId;
 use sordini_mutant::mutant;
@@ -23,13 +23,22 @@ pub struct Asker {
 pub struct Queued {
     /// Who waits for it.
     pub asker: Asker,
-    /// The batch; none while a worker has it.
+    /// The batch. While a worker has it, this is the original if it was sent ahead, or else none.
     pub batch: Option<Batch>,
     /// Whether it is as the topic wants it, or will be once it comes back.
     pub checked: bool,
+    /// The job that has it.
+    job: Option<u32>,
 }
 
-/// See the module. Only the first may be away or checked.
+impl Queued {
+    /// Its size, unless a worker has it.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.batch.as_ref().filter(|_| self.job.is_none()).map_or(0, |batch| batch.size() as u64)
+    }
+}
+
+/// The batches in the order of their arrival.
 #[derive(Clone, Debug, Default)]
 pub struct Queue(VecDeque<Queued>);
 
@@ -39,49 +48,62 @@ impl Queue {
         self.0.is_empty()
     }
 
-    /// A batch came, and has to wait.
-    pub fn push(&mut self, asker: Asker, batch: Batch) {
+    /// Adds a batch behind the others. It is validated by `job`, or else when its turn comes.
+    pub(crate) fn push(&mut self, asker: Asker, batch: Batch, job: Option<u32>) {
         let last = self.0.len();
         let place = mutant!(B27, last, last.min(1));
-        self.0.insert(place, Queued { asker, batch: Some(batch), checked: false });
+        self.0.insert(place, Queued { asker, batch: Some(batch), checked: job.is_some(), job });
     }
 
-    /// A batch that nothing is before went to a worker.
-    pub fn send_off(&mut self, asker: Asker) {
-        self.0.push_front(Queued { asker, batch: None, checked: true });
+    /// A batch whose turn has come went to a worker.
+    pub(crate) fn send_off(&mut self, asker: Asker, job: u32) {
+        self.0.push_front(Queued { asker, batch: None, checked: true, job: Some(job) });
     }
 
-    /// The batch that was with a worker is back. Says whether it is still as the topic wants it.
-    pub fn came_back(&mut self, batch: Batch) -> bool {
-        let first = self.0.front_mut().expect("what is away has its place here");
-        assert!(first.batch.replace(batch).is_none(), "one batch is away at a time");
-        first.checked
+    /// The place of the batch that a job has.
+    pub(crate) fn place_of(&self, job: u32) -> Option<usize> {
+        let place = self.0.iter().position(|queued| queued.job == Some(job));
+        mutant!(L03, place, place.or_else(|| self.0.iter().position(|q| q.job.is_some())))
+    }
+
+    /// The batch at `place` is valid. Returns it as it is queued now.
+    pub(crate) fn came_back(&mut self, place: usize, batch: Batch) -> &Queued {
+        let place = mutant!(L02, place, {
+            self.0.swap(0, place);
+            0
+        });
+        let queued = &mut self.0[place];
+        (queued.batch, queued.job) = (Some(batch), None);
+        queued
+    }
+
+    /// The batch at `place` is invalid. If its turn had come, it is taken out and its requester is
+    /// returned. One that was sent ahead starts again at its turn, since it may be a duplicate,
+    /// which is never refused; then its size is returned.
+    pub(crate) fn give_up(&mut self, place: usize) -> Result<Asker, u64> {
+        let queued = &mut self.0[place];
+        if queued.batch.is_some() {
+            (queued.checked, queued.job) = (false, None);
+            return Err(queued.bytes());
+        }
+        Ok(self.0.remove(place).expect("it was just seen").asker)
     }
 
     /// The topic has got other settings: what was looked at must be looked at again.
     pub fn outdate(&mut self) {
-        if let Some(first) = self.0.front_mut() {
-            first.checked = false;
-        }
+        self.0.iter_mut().for_each(|queued| queued.checked = false);
     }
 
     /// Whether the first is here.
     pub fn is_ready(&self) -> bool {
-        self.0.front().is_some_and(|first| first.batch.is_some())
+        self.0.front().is_some_and(|first| first.job.is_none())
     }
 
     /// Takes out the first batch if it is here, and whether it was looked at.
     pub fn take_first(&mut self) -> Option<(Asker, Batch, bool)> {
-        let Queued { asker, batch, checked } =
-            self.0.pop_front_if(|first| first.batch.is_some())?;
+        let Queued { asker, batch, checked, .. } =
+            self.0.pop_front_if(|first| first.job.is_none())?;
         Some((asker, batch?, checked))
-    }
-
-    /// Takes out the first, which was away and will not come back.
-    pub fn give_up(&mut self) -> Asker {
-        let first = self.0.pop_front().expect("as above");
-        assert!(first.batch.is_none(), "one batch is away at a time");
-        first.asker
     }
 
     /// Takes out all.

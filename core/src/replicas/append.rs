@@ -9,7 +9,8 @@ use super::Replicas;
 use crate::base::{Need, Needs, Record};
 use crate::config::topic::TimestampType;
 use crate::context::{Local, TurnContext};
-use crate::partition::produce::{Refusal, Stale, Taken};
+use crate::metadata::FeatureLevel;
+use crate::partition::produce::{Allowance, Refusal, Stale, Taken};
 use crate::partition::queue::Asker;
 use crate::partition_answers::{PartDone, PartOp};
 use crate::peers::Peers;
@@ -32,13 +33,16 @@ impl Replicas {
         op: PartOp,
     ) -> PartDone {
         match op {
+            PartOp::Append { log, batch, .. } if self.lacks_space_for(ctx.now, log, &batch) => {
+                PartDone::Full
+            }
             PartOp::Append { log, batch, asker } => {
                 let partition = self.partitions.get_mut(&log).expect("checked by the caller");
                 if partition.queue.is_empty() {
                     return self.append(local, peers, ctx, log, batch, asker);
                 }
                 self.store.marks().mark(Mark::BatchQueued);
-                self.validation.enqueue(partition, ctx, asker, batch);
+                self.validation.enqueue(partition, ctx, &local.limits, asker, batch);
                 PartDone::Later
             }
             PartOp::DeleteRecords { log, to } => {
@@ -69,8 +73,27 @@ impl Replicas {
 
     /// Whether a batch would have to wait for a worker.
     pub(crate) fn needs_worker(&self, local: &Local, now: Now, log: LogId, batch: Batch) -> bool {
-        let partition = self.partition(log);
-        !partition.queue.is_empty() || partition.is_long(now, batch, &local.limits)
+        let (partition, limit_ns) =
+            (self.partition(log), self.validation.busy_ns_max(&local.limits));
+        !partition.queue.is_empty() || partition.long_check(now, batch, limit_ns).is_some()
+    }
+
+    /// The longest batch that a producer can append, whatever its topic allows.
+    pub(crate) fn batch_bytes_max(&self) -> usize {
+        match self.metadata.feature_level() >= FeatureLevel::LARGE_BATCHES {
+            true => usize::MAX,
+            false => self.store.storage.batch_bytes_max(),
+        }
+    }
+
+    /// Whether a batch of a permitted size needs a journal file of its own, and that does not fit.
+    fn lacks_space_for(&self, now: Now, log: LogId, batch: &Batch) -> bool {
+        let storage = &self.store.storage;
+        storage.oversized_bytes(batch.size()).is_some_and(|bytes| {
+            let permitted = self.partition(log).config.message_bytes_max as usize;
+            batch.size() <= permitted.min(self.batch_bytes_max())
+                && !storage.has_room_for(now, bytes)
+        })
     }
 
     /// Appends a batch that has none queued before it, or gives it to a worker.
@@ -84,9 +107,14 @@ impl Replicas {
         asker: Asker,
     ) -> PartDone {
         self.note_append(log);
+        let validation_ns =
+            self.validation.inline_ns_max(&local.limits, &self.store.storage, asker.id);
+        let mut left = Allowance { batch_bytes: self.batch_bytes_max(), validation_ns };
         let partition = self.partitions.get_mut(&log).expect("the caller has seen it");
         let log_start = partition.log_start();
-        let done = partition.append(ctx.now, batch, &local.limits, &mut self.store.storage);
+        let done =
+            partition.append(ctx.now, batch, &local.limits, &mut left, &mut self.store.storage);
+        self.validation.spend(validation_ns - left.validation_ns);
         partition.invariants();
         match done {
             Ok(Taken::Appended(done)) => PartDone::Appended { done, log_start },
@@ -146,7 +174,7 @@ impl Replicas {
             };
             let done = match () {
                 () if !self.partitions.leads(log) => PartDone::NotLeader,
-                () if room == Room::ReadOnly => {
+                () if room == Room::ReadOnly || self.lacks_space_for(ctx.now, log, &batch) => {
                     self.store.marks().mark(Mark::WriteRefused);
                     if let Some(batch) = crate::partition::sequenced(&batch) {
                         let index = self.partition(log).index;
@@ -173,9 +201,10 @@ impl Replicas {
         batch: Batch,
     ) -> PartDone {
         self.note_append(log);
+        let allowance = Allowance { batch_bytes: self.batch_bytes_max(), validation_ns: 0 };
         let partition = self.partitions.get_mut(&log).expect("the caller has seen it");
-        let log_start = partition.log_start();
-        let done = partition.append_checked(ctx.now, batch, &local.limits, &mut self.store.storage);
+        let (log_start, storage) = (partition.log_start(), &mut self.store.storage);
+        let done = partition.append_checked(ctx.now, batch, &local.limits, allowance, storage);
         partition.invariants();
         match done {
             Ok(done) => PartDone::Appended { done, log_start },

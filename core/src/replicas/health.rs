@@ -84,7 +84,7 @@ pub(crate) struct Health {
     room_changes: u64,
     /// Counts the batches that workers have checked.
     checked: u64,
-    /// When the next batch that is too large for the journal is logged.
+    /// When the next batch that is too large for the disk is logged.
     too_large_warning_at: Mono,
     /// Ticks for which the last read error still counts.
     read_error_ticks: u16,
@@ -257,13 +257,11 @@ impl Health {
         self.too_large_warning_at = ctx.now.mono.after_ms(WARNING_MS);
         let bytes = batch.size();
         ctx.facts.push(Fact::Warning(format!(
-            "{}-{}: the batch at offset {} has {bytes} bytes and does not fit in a journal file, \
-             so this replica cannot catch up. Restart the node with journal.file.bytes={} or more",
+            "{}-{}: the batch at offset {} has {bytes} bytes, and the disk has no space for it and \
+             its journal file, so this replica cannot catch up. Free up space or enlarge the disk",
             partition.name,
             partition.index,
             batch.base_offset(),
-            // Each block of the journal has a header.
-            (bytes + bytes / 16 + (64 << 10)).next_multiple_of(1 << 20),
         )));
     }
 }

@@ -32,6 +32,7 @@ pub(crate) mod reader;
 mod recovery;
 pub(crate) mod remote;
 mod replication;
+mod reserve;
 mod responses;
 mod send_queue;
 mod sending;
@@ -46,6 +47,7 @@ mod unclean;
 mod validation_queue;
 
 pub(crate) use read_index::ReadIndex;
+pub(crate) use reserve::GroupWriter;
 pub(crate) use successors::Successors;
 pub use validation_queue::ValidationQueue;
 
@@ -67,6 +69,7 @@ use producer_count::ProducerCount;
 use quiescence::NodeWatch;
 use reader::ColdReads;
 use remote::{ReadWarnings, RemoteCache, StoreTasks};
+use reserve::Reserve;
 use send_queue::SendQueue;
 use sending::Sending;
 use snapshots::Snapshots;
@@ -91,6 +94,7 @@ pub(crate) struct Replicas {
     pub validation: ValidationQueue,
     pub producer_count: ProducerCount,
     pub pipelines: Pipelines,
+    reserve: Reserve,
     /// Logs that were appended to in this turn.
     appended: Vec<LogId>,
 
@@ -130,6 +134,7 @@ impl Replicas {
             validation: ValidationQueue::default(),
             producer_count: ProducerCount::default(),
             pipelines: Pipelines::default(),
+            reserve: Reserve::default(),
             appended: Vec::new(),
             leading: BTreeMap::new(),
             leaders: Leaders::default(),

@@ -76,10 +76,12 @@ impl Replicas {
             let (own, span) = (partition.replicated.replica.log(), append.span);
             let same = own.agrees(Span { from: span.from.max(own.start()), ..span });
             keep_what_joins(&mut batches, &mut append.span, same);
-            // The leader's journal files may be larger, or may have been.
-            let bytes_max = self.store.storage.batch_bytes_max();
-            let is_too_large =
-                |batch: &Batch| batch.size() > bytes_max && batch.next_offset() as u64 > same;
+            let (storage, now) = (&self.store.storage, ctx.now);
+            let is_too_large = |batch: &Batch| {
+                let needed = storage.oversized_bytes(batch.size());
+                needed.is_some_and(|bytes| bytes > storage.room_with_reserve(now))
+                    && batch.next_offset() as u64 > same
+            };
             match batches.iter().position(is_too_large) {
                 Some(0) => {
                     self.health.warn_too_large(ctx, partition, &batches[0]);
@@ -189,7 +191,8 @@ impl Replicas {
     }
 
     /// Whether the batches of a message can be stored. A full disk takes metadata, which deletes
-    /// topics, and records that no quorum can commit without it, so that retention can pass them.
+    /// topics, the groups' records, and those that no quorum can commit without it, so that
+    /// retention can pass them.
     fn has_room_for(
         &self,
         local: &Local,
@@ -206,6 +209,8 @@ impl Replicas {
             Room::Free => true,
             Room::ReadOnly if matches!(body, Body::Append(_)) => {
                 log == LogId::METADATA
+                    || &*self.partition(log).name == crate::metadata::OFFSETS_TOPIC
+                        && self.has_space_for(super::GroupWriter::Follower)
                     || self.store.storage.has_reserve() && !self.has_space(peers, log)
             }
             Room::ReadOnly | Room::Full => false,

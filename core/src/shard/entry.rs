@@ -132,6 +132,7 @@ impl Shard {
         out: &mut Outbox,
     ) {
         let session = self.sessions.get_mut(&id.conn).expect("its request was just taken");
+        session.stalled_since = None;
         let Stage::Telling { exchange, .. } = &mut session.entry.stage else {
             unreachable!("a token is taken only where one is expected");
         };

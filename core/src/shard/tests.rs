@@ -6,7 +6,9 @@ mod answers;
 mod compaction;
 mod coordinators;
 mod entry;
+mod full_disk;
 mod kafka_suite;
+mod large_batches;
 mod limits;
 mod ordering;
 mod quotas;
@@ -66,6 +68,12 @@ struct Files {
 }
 
 impl Files {
+    /// The size of the files whose paths begin so.
+    fn bytes(&self, prefix: &str) -> u64 {
+        let files = self.files.iter().filter(|(path, _)| path.starts_with(prefix));
+        files.map(|(_, bytes)| bytes.len() as u64).sum()
+    }
+
     fn run(&mut self, kind: &OpKind) -> DiskResult {
         let missing = |detail: String| Err(DiskError { kind: DiskErrorKind::NotFound, detail });
         match kind {
@@ -172,6 +180,8 @@ struct Rig {
     logged: Vec<String>,
     /// How often the shard has set connection limits.
     limits: u32,
+    /// The size of the disk, if the free space follows from the files.
+    capacity: Option<u64>,
 }
 
 impl Rig {
@@ -201,6 +211,7 @@ impl Rig {
             logged: Vec::new(),
             unread: Vec::new(),
             limits: 0,
+            capacity: None,
         };
         rig.turn(Event::Boot);
         rig.turn(opened(CONN));
@@ -217,6 +228,9 @@ impl Rig {
         let mut events = VecDeque::from_iter(events);
         let mut out = Outbox::default();
         while let Some(event) = events.pop_front() {
+            if let Some(capacity) = self.capacity {
+                self.now.disk_free = capacity.checked_sub(self.files.bytes("")).expect("it fits");
+            }
             for told in [Told::Event(self.now, event), Told::Flush(self.now)] {
                 told.tell(&mut self.shard, &mut out);
                 self.told.push(told);

@@ -142,7 +142,7 @@ variants!(Event {
     6 Disk(completion),
     7 Shutdown,
     8 Tick,
-    9 Checked { log, epoch, result },
+    9 Checked { log, number, result },
     10 Compacted { number, output },
     11 Dialled { node, lane, conn },
     12 Certified { conn, subject },
@@ -178,7 +178,7 @@ variants!(StoreErrorKind {
 });
 
 variants!(Job {
-    0 Check { log, epoch, check },
+    0 Check { log, number, check },
     1 Compact { number, task },
 });
 

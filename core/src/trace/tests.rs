@@ -91,7 +91,7 @@ fn events() -> Vec<Event> {
         Err(Unfit::Codec("rubbish".into())),
         Err(Unfit::Unreadable("short".into())),
     ];
-    events.extend(results.map(|result| Event::Checked { log: LogId(4), epoch: 2, result }));
+    events.extend(results.map(|result| Event::Checked { log: LogId(4), number: 2, result }));
     events
 }
 
@@ -110,7 +110,7 @@ fn jobs() -> Vec<Job> {
     };
     let rules = RecordRules { timestamps: TimestampRule::Append, ..rules };
     let other = Check { rules, codec: None, ..check.clone() };
-    [check, other].map(|check| Job::Check { log: LogId(4), epoch: 2, check }).into()
+    [check, other].map(|check| Job::Check { log: LogId(4), number: 2, check }).into()
 }
 
 fn effects() -> Outbox {

@@ -43,6 +43,7 @@ fn memory(remains: &Leftovers) -> Result<(), String> {
         ("response bytes", snapshot.unsent_bytes as usize),
         ("responses awaiting durability", snapshot.parked),
         ("batches queued for workers", snapshot.queued),
+        ("bytes of batches for workers", snapshot.queued_bytes as usize),
         ("fetches", snapshot.fetches),
         ("bytes of share sessions and windows", snapshot.share_memory as usize),
         ("lookups", snapshot.lookups),

@@ -7,6 +7,7 @@
 use super::propagation::Propagation;
 use super::{Ledger, Place, Retention, TopicNo};
 use sordini_btree::BTreeMap;
+use sordini_core::metadata::FeatureLevel;
 
 /// A value; none is what the broker says for topics that say nothing.
 pub type Value = Option<&'static str>;
@@ -18,6 +19,7 @@ type Setting = (TopicNo, &'static str);
 type Ms = i64;
 
 const INSYNC: &str = "min.insync.replicas";
+const LARGE_BATCHES: FeatureLevel = FeatureLevel::LARGE_BATCHES;
 
 /// Every setting of every topic.
 #[derive(Clone, Debug, Default)]
@@ -158,7 +160,7 @@ impl Ledger {
     /// Whether a batch of `bytes` may have been refused with this code between two moments, as far as settings decide it.
     pub fn may_refuse(&self, topic: TopicNo, code: i16, bytes: i64, within: (Ms, Ms)) -> bool {
         match code {
-            10 => self.bytes_max(topic, within).any(|max| bytes > max),
+            10 => self.may_exceed(topic, bytes, within),
             87 => self.wants_keys(topic, within).any(|wanted| wanted),
             _ => true,
         }
@@ -169,19 +171,26 @@ impl Ledger {
     pub fn may_outgrow(&self, topic: TopicNo, bytes_max: i64, within: (Ms, Ms)) -> bool {
         let mut wanted = self.configs.within((topic, "compression.type"), within.0, within.1);
         let is_other = |codec: Option<&str>| codec.is_some_and(|codec| codec != "producer");
-        wanted.any(is_other) && self.bytes_max(topic, within).any(|max| bytes_max > max)
+        wanted.any(is_other) && self.may_exceed(topic, bytes_max, within)
     }
 
     /// Whether a batch of `bytes`, of records without keys, may have been taken between two moments.
     pub fn may_take(&self, topic: TopicNo, bytes: i64, within: (Ms, Ms)) -> bool {
         self.bytes_max(topic, within).any(|max| bytes <= max)
+            && (bytes <= self.batch_bytes_max || self.releases.drafted >= LARGE_BATCHES)
             && self.wants_keys(topic, within).any(|wanted| !wanted)
     }
 
+    /// Below its feature level, a batch must also fit a file of the journal.
+    fn may_exceed(&self, topic: TopicNo, bytes: i64, within: (Ms, Ms)) -> bool {
+        let is_bound =
+            self.releases.committed < LARGE_BATCHES || self.releases.may_lack(LARGE_BATCHES, 0);
+        self.bytes_max(topic, within).any(|max| bytes > max)
+            || is_bound && bytes > self.batch_bytes_max
+    }
+
     fn bytes_max(&self, topic: TopicNo, within: (Ms, Ms)) -> impl Iterator<Item = i64> {
-        let most = self.batch_bytes_max;
-        let numbers = self.numbers((topic, "max.message.bytes"), self.message_bytes_max, within);
-        numbers.map(move |max| max.min(most))
+        self.numbers((topic, "max.message.bytes"), self.message_bytes_max, within)
     }
 
     /// Whether every record of the topic needed a key.

@@ -386,6 +386,7 @@ impl World {
         }
         let count = node.inbox.len().min(EVENTS_PER_TURN_MAX);
         let idle = count == node.inbox.len();
+        let validated_ns = node.shard.inline_validation_ns();
         let told = story.is_some().then(Vec::new);
         let mut events = node.inbox.drain(..count).inspect(|event| {
             trace::add(hash, event);
@@ -413,6 +414,7 @@ impl World {
         for op in told {
             self.tell_as(Kind::Submit, Actor::Node(id), || format!("submits {op}"));
         }
+        self.check_inline_validation(id, validated_ns)?;
         if !self.nodes[id as usize].out.facts.is_empty() {
             self.handle_notes(id)?;
         }

@@ -1,6 +1,7 @@
 //! Workers: what a node gives them comes back after a while, in any order.
 
 use super::{World, WorldEvent};
+use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
 
 /// Once all faults have ended, workers keep up with clients who wait for 100 ms only and then ask
@@ -22,6 +23,19 @@ impl World {
             self.heap.push(self.now + lasts, what);
         }
         node.jobs_due = node.jobs.len();
+    }
+
+    /// After a turn: the event loop has validated within its budget. `before_ns` was its total.
+    pub(super) fn check_inline_validation(&self, id: u32, before_ns: u64) -> Result<(), Failure> {
+        let shard = &self.nodes[id as usize].shard;
+        let (ns, ns_max) =
+            (shard.inline_validation_ns() - before_ns, shard.node().limits().check_ns_max);
+        if ns <= ns_max {
+            return Ok(());
+        }
+        let what =
+            format!("node {id} validated for {ns} ns in one turn, expected {ns_max} at most");
+        Err(Failure::new("resources", what))
     }
 
     /// A worker is done with a job, whichever that is.

@@ -79,41 +79,44 @@ fn unhealthy(of: &Partition) -> Option<(u8, &Partition, Problem)> {
     Some((rank, of, of_partition(kind, of, what)))
 }
 
-/// What would be unavailable without node `id`. Only replicas that are in sync on healthy nodes
+/// What would be unavailable without these nodes. Only replicas that are in sync on healthy nodes
 /// count, so a node that is still catching up holds back the next restart.
-pub fn stop(survey: &Survey, id: i32, allow_unavoidable: bool) -> Vec<Problem> {
+pub fn stop(survey: &Survey, ids: &[i32], allow_unavoidable: bool) -> Vec<Problem> {
     let mut problems = blind_spots(survey);
     let remains = |node: i32| {
-        let known = survey.nodes.get(&node).filter(|_| node != id);
+        let known = survey.nodes.get(&node).filter(|_| !ids.contains(&node));
         known.is_some_and(|known| known.address.is_some() && known.impairment.is_none())
     };
     let voters = &survey.voters;
     let left = voters.iter().filter(|voter| voter.is_in_sync && remains(voter.node)).count();
-    let (needed, is_voter) = (voters.len() / 2 + 1, voters.iter().any(|voter| voter.node == id));
+    let (needed, is_voter) =
+        (voters.len() / 2 + 1, voters.iter().any(|voter| ids.contains(&voter.node)));
     if survey.controller.is_some() && is_voter && left < needed {
         let left = count(left as u64, "in-sync voter");
         let message = format!("the metadata quorum would have {left} and needs {needed}");
         problems.push(Problem::new("metadata_quorum", message));
     }
-    let mut own: Vec<_> = survey.partitions.iter().filter(|p| p.replicas.contains(&id)).collect();
+    let is_own = |of: &&Partition| ids.iter().any(|id| of.replicas.contains(id));
+    let mut own: Vec<_> = survey.partitions.iter().filter(is_own).collect();
     own.sort_by_key(|partition| partition.topic.starts_with("__"));
-    let blocks = |partition| blocker(partition, id, &remains, allow_unavoidable);
+    let blocks = |partition| blocker(partition, ids, &remains, allow_unavoidable);
     problems.extend(own.into_iter().filter_map(blocks));
     problems
 }
 
 fn blocker(
     of: &Partition,
-    id: i32,
+    ids: &[i32],
     remains: &dyn Fn(i32) -> bool,
     allow_unavoidable: bool,
 ) -> Option<Problem> {
     // A reassignment switches over with majorities of both sets, at a time of its own choosing.
     let sets = [(of.current(), false), (of.target(), true)];
-    sets.into_iter().filter(|(set, _)| set.contains(&id)).find_map(|(set, is_target)| {
+    let stopped = |set: &[i32]| set.iter().filter(|node| ids.contains(node)).count();
+    sets.into_iter().filter(|(set, _)| stopped(set) > 0).find_map(|(set, is_target)| {
         let left = set.iter().filter(|node| of.isr.contains(node) && remains(**node)).count();
         let needed = required(of, set.len());
-        let is_excused = allow_unavoidable && needed == set.len() && left + 1 == needed;
+        let is_excused = allow_unavoidable && needed == set.len() && left + stopped(&set) == needed;
         if left >= needed || is_excused {
             return None;
         }
@@ -172,7 +175,7 @@ mod tests {
 
     /// The problems of stopping each node.
     fn stops(survey: &Survey) -> [String; 5] {
-        [1, 2, 3, 4, 5].map(|id| kinds(stop(survey, id, false)))
+        [1, 2, 3, 4, 5].map(|id| kinds(stop(survey, &[id], false)))
     }
 
     #[test]
@@ -187,7 +190,7 @@ mod tests {
         let survey = cluster(&[3, 4, 5], &[3, 4]);
         assert_eq!(kinds(health(&survey)), "under_replicated");
         assert_eq!(stops(&survey), ["", "", "majority", "majority", ""]);
-        assert_eq!(kinds(stop(&survey, 3, true)), "majority", "waiting would avoid it");
+        assert_eq!(kinds(stop(&survey, &[3], true)), "majority", "waiting would avoid it");
     }
 
     #[test]
@@ -216,18 +219,18 @@ mod tests {
         survey.partitions[0].min_isr = 7;
         assert_eq!(kinds(health(&survey)), "");
         assert_eq!(stops(&survey), ["", "", "min_isr", "min_isr", "min_isr"]);
-        assert_eq!(kinds(stop(&survey, 3, true)), "");
+        assert_eq!(kinds(stop(&survey, &[3], true)), "");
         survey.partitions[0].isr.pop();
         assert_eq!(kinds(health(&survey)), "under_min_isr");
-        assert_eq!(kinds(stop(&survey, 3, true)), "majority");
+        assert_eq!(kinds(stop(&survey, &[3], true)), "majority");
     }
 
     #[test]
     fn one_or_two_replicas_block_unless_that_is_allowed() {
         for replicas in [&[4][..], &[4, 5]] {
             let survey = cluster(replicas, replicas);
-            assert_eq!(kinds(stop(&survey, 4, false)), "majority");
-            assert_eq!(kinds(stop(&survey, 4, true)), "");
+            assert_eq!(kinds(stop(&survey, &[4], false)), "majority");
+            assert_eq!(kinds(stop(&survey, &[4], true)), "");
         }
     }
 

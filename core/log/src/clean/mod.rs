@@ -12,7 +12,8 @@
 //!
 //! If disk space is short, the second pass runs in stages ([`Cleaning::end_stage`]). Each replaces
 //! the oldest remaining segments, so a record never outlives its tombstone. Only the last stage
-//! moves the clean point; after a crash the whole cleaning is repeated.
+//! moves the clean point; after a crash the whole cleaning is repeated. A stage whose output does
+//! not fit is skipped ([`Cleaning::skip_stage`]).
 //!
 //! [`Cleaning`] is a pure value that says what it needs next ([`Step`]). The files that it writes
 //! have names of their own, and nobody reads them before a checkpoint names them
@@ -141,6 +142,8 @@ pub struct Cleaning {
     space_for: usize,
     /// Whether this stage ends before the source at hand.
     stage_ends: bool,
+    /// The source that was read last, from which the current writes come.
+    last_read: usize,
 }
 
 impl Cleaning {
@@ -162,6 +165,7 @@ impl Cleaning {
             stage_from: 0,
             space_for: 0,
             stage_ends: false,
+            last_read: 0,
         };
         cleaning.enter(0);
         cleaning
@@ -227,6 +231,21 @@ impl Cleaning {
         Step::Disk(ops)
     }
 
+    /// Instead of a [`Step::Disk`] that writes: leaves the sources of this stage as they are, and
+    /// returns the operations that remove its files. [`Cleaning::begin_stage`] continues behind
+    /// them, and the caller must not move the clean point.
+    pub fn skip_stage(&mut self) -> Vec<OpKind> {
+        if let Pass::Sifting { rules, carry } = &mut self.pass {
+            // The skipped records still need their tombstones and markers.
+            Arc::make_mut(rules).horizon = Offset(0);
+            **carry = Carry::default();
+        }
+        self.enter(self.last_read + 1);
+        self.space_for = self.source;
+        let empty = NewSegments::new(self.plan.dir.clone(), self.plan.config, self.plan.round);
+        std::mem::replace(&mut self.new, empty).give_up()
+    }
+
     /// Continues after [`Step::Stage`], with files of a new `round`.
     pub fn begin_stage(&mut self, round: u32) -> Step {
         (self.plan.round, self.stage_from, self.stage_ends) = (round, self.source, false);
@@ -247,6 +266,7 @@ impl Cleaning {
     /// A piece was read.
     pub fn read(&mut self, bytes: Bytes) -> Step {
         let (source, behind) = self.plan.sources[self.source];
+        self.last_read = self.source;
         let aim = match &mut self.pass {
             Pass::Keys { aborted, .. } => {
                 let range = self.plan.from..self.plan.until;

@@ -159,7 +159,16 @@ impl Ring {
         rest.max(lossy(rest) + whole)
     }
 
-    fn is_free(&self, i: usize) -> bool {
+    /// Takes a free file out of the ring, and returns its number.
+    pub(super) fn remove(&mut self, index: usize) -> u32 {
+        assert!(self.is_free(index), "a file in use stays");
+        if let Some((tail, _)) = &mut self.tail {
+            *tail -= usize::from(*tail > index);
+        }
+        self.files.remove(index).number
+    }
+
+    pub(super) fn is_free(&self, i: usize) -> bool {
         let file = &self.files[i];
         file.state == FileState::Ready && file.last.is_none() && self.tail.is_none_or(|t| t.0 != i)
     }

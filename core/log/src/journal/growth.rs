@@ -3,14 +3,26 @@
 //!
 //! A start reads the whole ring, so a broker with little to do keeps a little one. What is used three times over is kept free,
 //! so that a load which begins finds the files made before it comes to them.
+//!
+//! A commit batch that is longer than the configured files gets an *oversized* one, which is
+//! deleted once such batches have stopped and a checkpoint has freed it.
 
 use super::files::{self, FileState, RingFile};
+use super::group::ECHO_MAX;
 use super::{FULL_RETRY_MS, Journal, JournalConfig, blocks_of};
 use crate::disk::{BLOCK_BYTES, Data, DirName, DiskOp, Done, FileName, OpKind};
 use crate::time::{Mono, Now};
 use std::sync::Arc;
 
+/// How long oversized files stay after the last frame that needed one, ms.
+const OVERSIZED_KEEP_MS: u64 = 10_000;
+
 impl Journal {
+    /// Says whether the disk is down to its reserve.
+    pub fn set_short_of_space(&mut self, is_short: bool) {
+        self.is_short_of_space = is_short;
+    }
+
     /// A step of making a file is done (`Done::JournalFile(number)` came back well).
     pub fn file_made(&mut self, number: u32, out: &mut Vec<DiskOp>) {
         let file = self.ring.files.iter_mut().find(|f| f.number == number);
@@ -64,10 +76,33 @@ impl Journal {
 
     /// Asks for the next file of the ring unless the last attempt failed a moment ago.
     pub(super) fn grow(&mut self, now: Mono, out: &mut Vec<DiskOp>) {
+        let until = *self.oversized_until.get_or_insert(now.after_ms(OVERSIZED_KEEP_MS));
+        if until <= now {
+            self.delete_oversized_file(out);
+        }
         if self.files_rest.is_none_or(|at| now >= at) {
             self.files_rest = None;
             self.make_file(out);
         }
+    }
+
+    /// Deletes a free oversized file, unless a commit batch may be counting on it.
+    fn delete_oversized_file(&mut self, out: &mut Vec<DiskOp>) {
+        let blocks_max = blocks_of(self.config.file_bytes.max(self.config.first_file_bytes));
+        let is_unused = |index: &usize| {
+            self.ring.files[*index].blocks as usize > blocks_max && self.ring.is_free(*index)
+        };
+        let Some(index) = (0..self.ring.files.len()).find(is_unused) else { return };
+        if !self.queue.is_empty()
+            || self.resync.is_some()
+            || self.open.blocks(ECHO_MAX, 0) > self.group_blocks_max()
+            || self.ring.tail.is_none()
+        {
+            return;
+        }
+        let file = FileName::Journal(self.ring.remove(index));
+        out.push(DiskOp { kind: OpKind::Unlink { file }, done: Done::Nothing });
+        self.longest = 0;
     }
 
     /// Asks for the next file of the ring, one at a time.
@@ -81,7 +116,7 @@ impl Journal {
         // a former configuration, may find no place, while the checkpoint that would free one waits
         // for just this group: then the ring grows beyond its size.
         let turns = self.ring.files.len() >= 3 || self.can_turn();
-        let enough = turns && self.size() + bytes > self.config.bytes;
+        let enough = turns && (self.is_short_of_space || self.size() + bytes > self.config.bytes);
         if (enough || !self.is_in_use()) && !self.is_starved() {
             self.refused.file = false;
             return;
@@ -101,11 +136,20 @@ impl Journal {
         if self.ring.files.is_empty() {
             return first_file_bytes;
         }
-        let short =
-            (bytes.saturating_sub(first_file_bytes) / 2).max(first_file_bytes).min(file_bytes);
+        let half =
+            if self.is_short_of_space { 0 } else { bytes.saturating_sub(first_file_bytes) / 2 };
+        let short = half.max(first_file_bytes).min(file_bytes);
         let next = self.queue.front().unwrap_or(&self.open);
-        let fits = next.blocks(self.echo.entries.len(), 0) < blocks_of(short);
-        if fits { short } else { file_bytes }
+        let blocks = next.blocks(self.echo.entries.len(), 0);
+        match () {
+            () if blocks < blocks_of(short) => short,
+            () if blocks < blocks_of(file_bytes) => file_bytes,
+            // Rounded up, so that batches of similar sizes can share it.
+            () => {
+                let needed = (next.blocks(ECHO_MAX, 0) + 1) * BLOCK_BYTES;
+                (needed as u64).next_multiple_of(file_bytes)
+            }
+        }
     }
 
     /// Whether so much of the ring is used that more of it should be there.

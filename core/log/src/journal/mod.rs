@@ -55,7 +55,8 @@ const SPARES_MAX: usize = 2;
 pub struct JournalConfig {
     /// All files together; the ring is not grown beyond.
     pub bytes: u64,
-    /// A file. Shorter ones are made if `bytes` has no room for two beside the first.
+    /// A file. Shorter ones are made if `bytes` has no room for two beside the first, and a longer
+    /// one while a frame needs it.
     pub file_bytes: u64,
     /// The first file, which is small so that a start takes milliseconds.
     pub first_file_bytes: u64,
@@ -123,6 +124,10 @@ pub struct Journal {
     queue: VecDeque<Open>,
     /// Blocks of the longest group since the start.
     longest: usize,
+    /// Until when files above the configured size stay; `None` if one was just needed.
+    oversized_until: Option<Mono>,
+    /// Whether the disk is down to its reserve, so that the ring grows only where it must.
+    is_short_of_space: bool,
     /// The group that is with the disk.
     flight: Option<Flight>,
     /// Groups before this one are covered by a checkpoint.
@@ -234,6 +239,8 @@ impl Journal {
             open: Open::new(next, vec![], vec![]),
             queue: VecDeque::new(),
             longest: 0,
+            oversized_until: None,
+            is_short_of_space: false,
             flight: None,
             first: GroupSeq(1),
             synced: GroupSeq(next.0 - 1),
@@ -262,11 +269,13 @@ impl Journal {
     }
 
     /// Puts a frame into the open group and returns the group whose durability makes it true.
-    /// Nothing is written before [`Journal::flush`]. Never refuses, so ask [`Journal::room`] first;
-    /// the frame must not be longer than [`JournalConfig::frame_bytes_max`].
+    /// Nothing is written before [`Journal::flush`]. Never refuses, so ask [`Journal::room`] first.
+    /// A frame beyond [`JournalConfig::frame_bytes_max`] gets a longer file.
     pub fn put(&mut self, frame: Frame) -> GroupSeq {
         let len = frame.len();
-        assert!(len <= self.config.frame_bytes_max(), "a frame of {len} bytes fits no file");
+        if len > self.config.frame_bytes_max() {
+            self.oversized_until = None;
+        }
         if !self.open.is_empty() && self.open.blocks(ECHO_MAX, len) > self.group_blocks_max() {
             self.close();
         }

@@ -127,6 +127,11 @@ impl Storage {
         now.disk_free > wanted.saturating_add(wanted / 4).saturating_add(bytes)
     }
 
+    /// Whether the next batch of a log begins a new segment, so that its last one is complete.
+    pub fn is_closed(&self, log: LogId) -> bool {
+        self.log(log).writer.closed
+    }
+
     /// A cleaning of the log begins. Returns its number, or none if the log is not ready for one:
     /// what the last one wrote has no name yet, or leftovers of a former life may lie about.
     pub fn begin_cleaning(&mut self, log: LogId) -> Option<u32> {

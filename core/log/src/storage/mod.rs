@@ -290,14 +290,13 @@ impl Storage {
         self.journal.look(now)
     }
 
-    /// The longest batch that [`Storage::append`] takes: it must lie in one file of the journal.
+    /// The longest batch that fits an ordinary file of the journal.
     pub fn batch_bytes_max(&self) -> usize {
         self.config.journal.batch_bytes_max()
     }
 
-    /// Appends a stamped batch, which is not longer than [`Storage::batch_bytes_max`]: its base
-    /// offset is the log's end. Returns the group that makes it durable; `None` if that is not
-    /// known yet ([`mod@routing`]).
+    /// Appends a stamped batch whose base offset is the log's end. Returns the group that makes it
+    /// durable; `None` if that is not known yet ([`mod@routing`]).
     pub fn append(&mut self, now: Now, log: LogId, epoch: Epoch, batch: Batch) -> Option<GroupSeq> {
         let head = Head::of(&batch).expect("a stamped batch has offsets");
         let wall = self.journal.look(now);

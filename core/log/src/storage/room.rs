@@ -4,6 +4,8 @@
 //! An acknowledged batch must always find room in its segment. So appends stop while free space,
 //! less what is journalled and not yet in segments, is below a reserve, and go on again a quarter
 //! of the reserve above it. A disk that said "full" counts as below until what it refused succeeds.
+//!
+//! What frees the disk may use the reserve, except for a sixteenth, which is left for checkpoints.
 
 use super::{Note, Room, Storage};
 use crate::time::{Mono, Now};
@@ -70,6 +72,32 @@ impl Storage {
         self.space.has_reserve && self.room_bytes() > 0
     }
 
+    /// The free space below which producers are refused.
+    pub fn reserve_bytes(&self) -> u64 {
+        self.config.reserve_bytes
+    }
+
+    /// Bytes that may be written if the reserve is used too.
+    pub fn room_with_reserve(&self, now: Now) -> u64 {
+        now.disk_free.saturating_sub(self.space.unwritten_bytes + self.config.reserve_bytes / 16)
+    }
+
+    /// Whether the journal takes small writes on a full disk. While no checkpoint can free it, its
+    /// last quarter is kept for the metadata that deletes records.
+    pub fn has_journal_room(&self) -> bool {
+        let is_refused = self.space.full || self.journal.is_refused();
+        self.room_bytes() > 0 && !(is_refused && self.journal.used() * 4 > self.journal.size() * 3)
+    }
+
+    /// The disk space that a batch needs if it is too long for the journal's ordinary files. Without
+    /// its own file the journal would stop, and with it the deletions that could free the disk.
+    pub fn oversized_bytes(&self, batch_bytes: usize) -> Option<u64> {
+        // The unwritten batches may still need their files too.
+        let files = batch_bytes as u64 + self.space.unwritten_bytes;
+        let bytes = batch_bytes as u64 + files + files / 16 + self.config.journal.file_bytes;
+        (batch_bytes > self.batch_bytes_max()).then_some(bytes)
+    }
+
     /// Bytes of batches that may be appended before there is no room any more.
     pub fn room_bytes(&self) -> u64 {
         let backlog = self.backlog_bytes_max().saturating_sub(self.space.unwritten_bytes);
@@ -109,6 +137,7 @@ impl Storage {
         self.space.full &= self.space.waits() || !self.store_rests();
         let refused = self.space.full || self.journal.is_refused();
         self.space.read_only = free < wanted || refused;
+        self.journal.set_short_of_space(free < wanted);
         self.space.has_reserve = free > reserve / 2 && !refused;
         self.space.look_at.take_if(|at| *at <= now.mono || !self.space.read_only);
         if self.space.read_only {

@@ -33,12 +33,13 @@ pub const RESIZING_KEYS: [&str; 6] = [
 
 /// Keys whose default depends on other keys, the machine or the cluster. [`Row::doc`] gives the
 /// rule, and [`Lookup`](super::lookup::Lookup) the result.
-pub const DERIVED_DEFAULTS: [&str; 7] = [
+pub const DERIVED_DEFAULTS: [&str; 8] = [
     "default.replication.factor",
     "journal.bytes",
     "log.cleaner.dedupe.buffer.size",
     "memory.budget.bytes",
     "node.id",
+    "num.disk.read.threads",
     "num.network.threads",
     "producer.id.expiration.check.interval.ms",
 ];
@@ -258,6 +259,7 @@ impl Row {
         ) || RESIZING_KEYS.contains(&self.name)
             || self.name.starts_with("errors.deadletterqueue.")
             || self.name == "internal.segment.bytes"
+            || matches!(self.name, "machine.nodes" | "num.disk.read.threads")
             || self.name.starts_with("journal.")
             || self.name.starts_with("rest.")
             || self.name.starts_with("remote.log.recovery.")

@@ -22,7 +22,7 @@ impl Rig {
         self.create(topic, &[("cleanup.policy", "compact"), ("segment.ms", "1")]);
     }
 
-    fn put(&mut self, topic: &str, key: &str, bytes: usize) {
+    pub(super) fn put(&mut self, topic: &str, key: &str, bytes: usize) {
         let mut builder = BatchBuilder::new(Codec::None);
         builder.push(self.now.wall.0, Some(key.as_bytes()), Some(&vec![b'v'; bytes]), &[]);
         assert_eq!(self.produce(topic, builder.build()), 0);
@@ -45,7 +45,7 @@ impl Rig {
     }
 
     /// Time goes by in steps of the machine's own choice.
-    fn pass(&mut self, ms: u64) {
+    pub(super) fn pass(&mut self, ms: u64) {
         let until = self.now.mono.after_ms(ms);
         while self.now.mono < until {
             let next = self.shard.deadline().unwrap_or(until).min(until);
@@ -54,7 +54,7 @@ impl Rig {
     }
 
     /// How far a log is clean.
-    fn clean(&self, log: u64) -> u64 {
+    pub(super) fn clean(&self, log: u64) -> u64 {
         self.shard.node.storage().clean_point(LogId(log)).through.0
     }
 }
@@ -136,31 +136,6 @@ fn a_fetch_in_a_gap_begins_with_the_next_record() {
         split(records.and_then(Records::contiguous).unwrap()).unwrap()[0].base_offset()
     });
     assert_eq!(firsts.collect::<Vec<_>>(), [0, 3, 3, 3, 6, 6, 6, 9, 9, 9]);
-}
-
-#[test]
-fn a_cleaning_needs_space_for_a_few_segments_and_warns_without_it() {
-    const SEGMENT: u64 = 10_000;
-    let used = |rig: &Rig| -> u64 {
-        let files = rig.files.files.iter().filter(|(path, _)| path.starts_with("table-0/"));
-        files.map(|(_, bytes)| bytes.len() as u64).sum()
-    };
-    let mut rig = Rig::new();
-    rig.table("table");
-    for n in 0..21 {
-        rig.put("table", &format!("key {}", n % 15), SEGMENT as usize);
-    }
-    let reserve = StorageConfig::default().reserve_bytes / 4 * 5;
-    rig.now.disk_free = reserve + SEGMENT / 2;
-    rig.pass(5 * WHILE_MS);
-    let warned = rig.warnings.iter().filter(|what| what.starts_with("cannot compact table-0"));
-    assert_eq!((rig.clean(1), warned.count()), (0, 1));
-    let capacity = used(&rig) + 3 * SEGMENT;
-    for _ in 0..1500 {
-        rig.now.disk_free = reserve + capacity.checked_sub(used(&rig)).expect("within the disk");
-        rig.wait(100);
-    }
-    assert_eq!((rig.clean(1), used(&rig) / SEGMENT), (20, 16));
 }
 
 #[test]

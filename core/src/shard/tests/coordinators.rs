@@ -44,7 +44,7 @@ impl Rig {
         rig
     }
 
-    fn find_coordinator(&mut self, key_type: i8) {
+    pub(super) fn find_coordinator(&mut self, key_type: i8) {
         let request = FindCoordinatorRequest { key_type, ..Default::default() };
         assert_eq!(self.ask::<_, FindCoordinatorResponse>(&request, 2).error_code, 0);
     }

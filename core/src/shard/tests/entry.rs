@@ -237,3 +237,31 @@ fn each_mechanism_can_have_a_session_lifetime_of_its_own() {
     };
     assert_eq!([lifetime("plain"), lifetime("scram-sha-256")], [500, 1000]);
 }
+
+#[test]
+fn a_storm_of_logins_is_spread_over_turns_in_the_order_of_arrival() {
+    use crate::seam::{Machine, Mono, NetOp, Outbox};
+    let mut rig = asking(&[]);
+    let conns: Vec<ConnId> = (2..302).map(ConnId).collect();
+    let handshake = SaslHandshakeRequest { mechanism: "PLAIN".into(), ..Default::default() };
+    for &conn in &conns {
+        rig.events([opened(conn), Event::Bytes { conn, bytes: frame(&handshake, 1) }]);
+    }
+    let bytes = frame(&token_of("\0alice\0wonder"), 1);
+    let mut events =
+        Vec::from_iter(conns.iter().map(|&conn| Event::Bytes { conn, bytes: bytes.clone() }));
+    let mut turns = Vec::new();
+    while !events.is_empty() {
+        let mut out = Outbox::default();
+        events.drain(..).for_each(|event| rig.shard.step(rig.now, event, &mut out));
+        rig.shard.flush(rig.now, &mut out);
+        let served =
+            |op: &NetOp| if let NetOp::Send { conn, .. } = op { Some(*conn) } else { None };
+        turns.push(Vec::from_iter(out.net.iter().filter_map(served)));
+        events.extend(
+            (turns.len() < 9 && rig.shard.deadline() == Some(Mono(0))).then_some(Event::Tick),
+        );
+    }
+    assert_eq!(turns, Vec::from_iter(conns.chunks(128)));
+    assert!(conns.iter().all(|conn| rig.shard.sessions[conn].entry.proof.is_some()));
+}

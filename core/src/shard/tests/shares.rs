@@ -474,3 +474,16 @@ fn letters_have_the_codec_of_their_queue_or_else_of_their_records() {
         assert_eq!((batch.attributes().codec(), letter.value.is_some()), (Ok(codec), copies));
     }
 }
+
+#[test]
+fn a_member_joins_reads_and_acknowledges_on_a_full_disk() {
+    let mut rig = queue(&[], &[]);
+    rig.now.disk_free = 0;
+    rig.wait(1);
+    assert_ne!(rig.produce(TOPIC, batch(Codec::None, 0, b"v")), 0);
+    assert_eq!(heartbeat_of(&mut rig, "2", 0).error_code, 0);
+    let mut member = Member::new(&mut rig, 2);
+    assert_eq!(member.fetch(&mut rig, 10), [(0, 9, 1)]);
+    assert_eq!(member.ack(&mut rig, &[(0, 9, &[ACCEPT])]), 0);
+    assert_eq!(position(&mut rig), (10, 0));
+}

@@ -98,15 +98,12 @@ fn later_batches_wait_behind_the_one_with_the_worker_and_those_of_other_partitio
     for sequence in 0..3 {
         rig.send_batch(CONN, "orders", sequence);
     }
-    assert_eq!(rig.jobs.len(), 1, "one of a partition at a time");
     rig.send_batch(OTHER, "others", 0);
-    assert_eq!((rig.produced(CONN), rig.produced(OTHER)), (None, None));
-    rig.work(1);
+    assert_eq!((rig.jobs.len(), rig.produced(CONN), rig.produced(OTHER)), (4, None, None));
+    [3, 2, 1].into_iter().for_each(|n| rig.work(n));
     assert_eq!((rig.produced(CONN), rig.produced(OTHER)), (None, Some((0, 0))));
-    for offset in 0..3 {
-        rig.work(0);
-        assert_eq!(rig.produced(CONN), Some((0, offset)));
-    }
+    rig.work(0);
+    (0..3).for_each(|offset| assert_eq!(rig.produced(CONN), Some((0, offset))));
     assert!(rig.jobs.is_empty());
     assert_eq!(rig.end("orders"), 3);
 }
@@ -144,9 +141,8 @@ fn a_batch_that_comes_again_while_a_worker_has_it_is_a_duplicate() {
     rig.send_batch(CONN, "orders", 0);
     rig.send_batch(OTHER, "orders", 0);
     rig.send_batch(OTHER, "orders", 2);
-    rig.work(0);
+    (0..2).for_each(|_| rig.work(0));
     assert_eq!((rig.produced(CONN), rig.produced(OTHER)), (Some((0, 0)), Some((0, 0))));
-    assert_eq!(rig.jobs.len(), 1, "what is known is not looked at again");
     rig.work(0);
     assert_eq!(rig.produced(OTHER), Some((OUT_OF_ORDER_SEQUENCE_NUMBER, -1)));
 }
@@ -196,13 +192,12 @@ fn a_topic_that_is_deleted_meanwhile_is_unknown() {
     };
     let _: DeleteTopicsResponse = rig.ask(&request, DELETE_TOPICS);
     assert_eq!(rig.produced(OTHER), None, "the other partition is still to come");
-    rig.work(0);
-    rig.work(0);
+    (0..3).for_each(|_| rig.work(0));
     let answer: ProduceResponse = rig.answer(OTHER, PRODUCE).expect("all is known");
     let codes = answer.responses.iter().map(|topic| topic.partition_responses[0].error_code);
     assert_eq!(codes.collect::<Vec<_>>(), [UNKNOWN_TOPIC_OR_PARTITION, 0]);
     assert_eq!(rig.produced(OTHER), Some((UNKNOWN_TOPIC_OR_PARTITION, -1)));
-    assert_eq!(rig.shard.snapshot().queued, 0);
+    assert_eq!((rig.shard.snapshot().queued, rig.shard.snapshot().queued_bytes), (0, 0));
 }
 
 #[test]
@@ -229,8 +224,8 @@ fn a_disk_that_is_full_meanwhile_takes_nothing() {
     rig.send_batch(CONN, "orders", 1);
     rig.now.disk_free = 0;
     rig.wait(100);
-    rig.work(0);
     for _ in 0..2 {
+        rig.work(0);
         assert_eq!(rig.produced(CONN), Some((KAFKA_STORAGE_ERROR, -1)));
     }
 }
@@ -349,4 +344,34 @@ fn only_long_work_goes_to_the_workers() {
     // A few bytes that say nothing of how many they will be.
     assert!(goes(&mut rig, "as-it-comes", Codec::Zstd, 1_000_000));
     assert!(goes(&mut rig, "small", Codec::None, 100_000), "slow to compress");
+}
+
+#[test]
+fn a_duplicate_that_a_worker_refuses_ahead_of_its_turn_is_still_a_duplicate() {
+    let mut rig = slow();
+    rig.send_batch(CONN, "orders", 0);
+    rig.work(0);
+    rig.alter(ConnId(3), "orders", "cleanup.policy", "compact");
+    rig.send_batch(CONN, "orders", 1);
+    rig.send_batch(OTHER, "orders", 0);
+    rig.work(1);
+    rig.work(0);
+    assert_eq!((rig.produced(OTHER), rig.shard.snapshot().queued_bytes), (Some((0, 0)), 0));
+}
+
+#[test]
+fn under_load_only_trivial_validations_stay_on_the_event_loop() {
+    let mut rig = Rig::new();
+    let topics = ["a", "b", "c", "d"];
+    topics.iter().for_each(|topic| rig.create(topic, &[]));
+    let noise: Vec<u8> =
+        (0..5000_u32).flat_map(|n| n.wrapping_mul(0x9e37_79b9).to_be_bytes()).collect();
+    let (mut out, values) = (Outbox::default(), [&noise[..], &noise, b"short", &noise]);
+    let mut jobs = Vec::new();
+    for (topic, value) in topics.into_iter().zip(values) {
+        let bytes = frame(&produce(topic, batch(Codec::Lz4, 0, value)), PRODUCE);
+        rig.shard.step(rig.now, Event::Bytes { conn: CONN, bytes }, &mut out);
+        jobs.push(out.jobs.len());
+    }
+    assert_eq!(jobs, [0, 1, 1, 2]);
 }

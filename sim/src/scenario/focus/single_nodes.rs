@@ -118,6 +118,33 @@ pub(super) const FOCUSES: &[Focus] = &[
         fault = [{ kind = "disk_full", left = 500000, when = "300ms..2s", mend = "5ms..20ms",
             times = 16 }]
     "# },
+    // A table is compacted within the reserve, up to its end, and with too little room for that.
+    Focus { span_s: 4, is_destructive: false, fragment: r#"
+        storage = { reserve_bytes = 1048576 }
+        broker = { "log.cleaner.backoff.ms" = 100 }
+        load = [{ kind = "tables", segment = "<100ms|1h>", clients = 2, rate = "60/s",
+            backoff = "20ms", tombstones = "0ms" }]
+        fault = [
+            { kind = "disk_full", left = <66000|68000|75000|500000>, when = "500ms..1500ms",
+              mend = "1500ms..2500ms" },
+            { kind = "<power_loss|process_crash>", when = "2s..4s", mend = "1ms..20ms" },
+        ]
+    "# },
+    // Batches need longer journal files than are configured.
+    Focus { span_s: 2, is_destructive: false, fragment: r#"
+        storage = { size = "tiny", journal_bytes = 65536, journal_file_bytes = 20480,
+            journal_first_file_bytes = 20480, group_bytes_max = 8192,
+            straight_bytes_min = <1500|1000000> }
+        load = [{ kind = "produce", rate = "8/s", records = "10..50", bytes = "900..1100" }]
+        fault = [{ kind = "<power_loss|process_crash|disk_full>", when = "300ms..2s",
+            mend = "1ms..200ms", times = 3 }]
+    "# },
+    // A turn has more short validations than its budget.
+    Focus { span_s: 1, is_destructive: false, fragment: r#"
+        limits = { check_ns_max = <200|600> }
+        pace = { turn = "10ms" }
+        load = [{ kind = "produce", rate = "300/s", clients = 8, in_flight = 5, records = "1..4" }]
+    "# },
     // Metadata batches are as large as the batches that bypass the journal.
     Focus { span_s: 3, is_destructive: false, fragment: r#"
         storage = { size = "tiny", straight_bytes_min = 1 }

@@ -1,4 +1,4 @@
-//! Replicas that cannot take a batch of their leader: it is corrupt there, or too large here.
+//! Replicas whose leader has a batch that is corrupt, or longer than their journal files.
 
 use crate::stories::broker::{PRODUCE, produce};
 use crate::stories::cold;
@@ -83,7 +83,7 @@ fn write_large(trio: &mut Trio, leader: usize) {
 }
 
 #[test]
-fn learners_that_cannot_store_a_batch_do_not_become_voters() {
+fn learners_with_smaller_journal_files_become_voters() {
     let storage = Some(StorageConfig { cache_bytes_max: 1 << 20, ..cold() });
     let mut trio = Trio::default();
     trio.storage = storage;
@@ -95,23 +95,19 @@ fn learners_that_cannot_store_a_batch_do_not_become_voters() {
     write_large(&mut trio, leader);
     reassign(&mut trio, &["t"], |_| vec![0, 1, 2]);
     trio.run(5000);
-    assert_eq!((voters(&trio, leader), trio.write()), (1, 3));
+    assert_eq!((voters(&trio, leader), trio.write()), (3, 3));
 }
 
 #[test]
-fn a_follower_refuses_a_batch_beyond_its_journal_files_until_they_are_larger() {
+fn a_follower_stores_a_batch_beyond_its_journal_files() {
     let mut trio = Trio::founded();
     let leader = trio.leader().expect("a leader");
     let small = (leader + 1) % 3;
     shrink_journal(&mut trio, small);
     write_large(&mut trio, leader);
     assert_eq!(trio.write(), 3);
-    trio.run(10_000);
-    assert_eq!(trio.replica(small).expect("it runs").end().0, 1);
-    assert_eq!(warnings(&trio, "journal.file.bytes=1048576 or more"), 1);
-
+    trio.run(1000);
     trio.kill(&[small]);
-    trio.storage = None;
     trio.start(&[small]);
     assert_eq!(trio.replica(small).expect("it runs").end().0, 3);
 }
