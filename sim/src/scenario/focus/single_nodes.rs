@@ -122,7 +122,7 @@ pub(super) const FOCUSES: &[Focus] = &[
     Focus { span_s: 4, is_destructive: false, fragment: r#"
         storage = { reserve_bytes = 1048576 }
         broker = { "log.cleaner.backoff.ms" = 100 }
-        load = [{ kind = "tables", segment = "<100ms|1h>", clients = 2, rate = "60/s",
+        load = [{ kind = "tables", segment = "<100ms|500ms>", clients = 2, rate = "60/s",
             backoff = "20ms", tombstones = "0ms" }]
         fault = [
             { kind = "disk_full", left = <66000|68000|75000|500000>, when = "500ms..1500ms",
