@@ -2,6 +2,7 @@
 //! files. Each worker holds one response at a time.
 
 use super::Connection;
+use super::hold::Hold;
 use super::manifest::{Fingerprint, Log, Part};
 use super::nodes::{Key, Nodes, again, check_code, is_transient, leaderless};
 use crate::disk::{Disk, Mode};
@@ -69,6 +70,18 @@ impl Copy {
     pub fn reset(&mut self) {
         self.log.parts.clear();
         (self.log.end, self.read_from) = (self.log.start, None);
+    }
+
+    /// Goes on from the leader's log start offset, without the deleted records. False if that has
+    /// not advanced, so that something else has outdated the target.
+    pub fn skip_to(&mut self, start: u64) -> bool {
+        if start <= self.log.start && start < self.target {
+            return false;
+        }
+        self.log.start = start.min(self.target);
+        self.reset();
+        (self.is_outdated, self.is_confirmed) = (false, start >= self.target);
+        true
     }
 
     /// The leader cannot return a batch that it has given up, and only the backup has it now.
@@ -249,6 +262,7 @@ pub fn run(
     metadata: &Metadata,
     copies: &mut BTreeMap<Key, Copy>,
     place: Destination<'_>,
+    hold: Option<&Hold>,
 ) -> Result<()> {
     let left = |copies: &BTreeMap<Key, Copy>| -> u64 {
         let unfinished = copies.values().filter(|copy| !copy.is_done());
@@ -272,15 +286,17 @@ pub fn run(
             }
         }
         let addresses = &nodes.addresses;
-        let work =
-            |host: &dyn Host, ((_, leader), share): ((usize, i32), Share<'_>), at: &Course| {
-                let (name, port) = &addresses[&leader];
-                let connection = host.connect(name, *port);
-                match connection.and_then(|mut open| fetch(host, &mut *open, share, place, at)) {
-                    Err(error) if is_transient(&error) => Ok(Some(error)),
-                    done => done.map(|()| None),
-                }
-            };
+        let hold = hold.zip(addresses.get(&nodes.controller));
+        let work = |host: &dyn Host,
+                    ((_, leader), share): ((usize, i32), Share<'_>),
+                    at: &Course| {
+            let (name, port) = &addresses[&leader];
+            let connection = host.connect(name, *port);
+            match connection.and_then(|mut open| fetch(host, &mut *open, share, place, hold, at)) {
+                Err(error) if is_transient(&error) => Ok(Some(error)),
+                done => done.map(|()| None),
+            }
+        };
         let total = Total::Pieces(before, "offsets");
         let failures = workers::run(nodes.host, shares.into_iter().collect(), total, work)?;
         if left(copies) < before {
@@ -299,11 +315,15 @@ fn fetch(
     connection: &mut dyn Connection,
     mut share: Share<'_>,
     place: Destination<'_>,
+    hold: Option<(&Hold, &(String, u16))>,
     course: &Course,
 ) -> Result<()> {
     let mut failure = None;
     while !share.is_empty() {
         ensure!(!course.is_over.load(Relaxed), "cancelled");
+        if let Some((hold, controller)) = hold {
+            hold.renew(host, controller);
+        }
         let mut request = FetchRequest { max_bytes: FETCH_BYTES, ..FetchRequest::default() };
         for ((id, _), copy) in share.iter().take(FETCH_PARTITIONS) {
             let (topic_id, partitions) = ((*id).into(), vec![copy.wanted()]);

@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The timestamps with which ListOffsets asks for the start and the end of a log.
-const EARLIEST: i64 = -2;
+pub const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 /// How long commits that were under way may take to write their markers.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);

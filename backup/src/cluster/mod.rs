@@ -5,19 +5,20 @@
 //!
 //! A pass takes a consistent cut and copies up to it. Retention or compaction may meanwhile
 //! remove records that belong to that cut, because of later ones that do not. Another pass then
-//! moves the cut forward; it has little left to copy.
+//! moves the cut forward; `passes` has the rules.
 
 mod copy;
 mod cut;
+mod hold;
 pub(crate) mod manifest;
 mod nodes;
+mod passes;
 
 use crate::disk::Disk;
 use crate::host::{Host, Total};
 use crate::import::batches;
-use crate::text::names;
 use crate::{owned, workers};
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use copy::{Copy, Destination};
 use cut::Cut;
 use manifest::{Log, Manifest};
@@ -33,9 +34,6 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-
-/// So often the cut may become outdated.
-const PASSES_MAX: u32 = 20;
 
 /// The requests that a backup sends to a cluster. Network errors are [`Transient`].
 pub trait Cluster {
@@ -131,7 +129,7 @@ pub fn run(
     }
     manifest.generation += 1;
     let place = Destination { dir, generation: manifest.generation };
-    let cut = passes(&mut nodes, &mut copies, place)?;
+    let cut = passes::run(&mut nodes, &mut copies, place)?;
     let total = Total::Pieces(copies.len() as u64, "partitions synced");
     workers::run(host, copies.values().collect(), total, |host, copy: &Copy, course| {
         copy.sync(host.disk(), dir).map(|()| course.done.fetch_add(1, Relaxed))
@@ -143,36 +141,6 @@ pub fn run(
     manifest.prune(disk, dir)?;
     let partitions = manifest.logs.len() as u64;
     Ok(Report { partitions, new_bytes, omissions: cut.snapshot.omissions() })
-}
-
-/// Copies until the backup has a whole cut.
-fn passes(
-    nodes: &mut Nodes<'_>,
-    copies: &mut BTreeMap<Key, Copy>,
-    place: Destination<'_>,
-) -> Result<Cut> {
-    let mut outdated = Vec::new();
-    for pass in 0..PASSES_MAX {
-        let cut = nodes.retry(cut::take)?;
-        aim(copies, &cut, pass == 0);
-        owned::note(nodes.host.disk(), place.dir, copies.values().map(|c| c.log.dir_name()))?;
-        copy::run(nodes, &cut.snapshot.metadata, copies, place)?;
-        let after = nodes.retry(Nodes::snapshot)?.metadata;
-        outdated.clear();
-        for (key, copy) in copies.iter_mut() {
-            if !is_whole(copy, clean_point(&after, *key)) {
-                outdated.push(format!("{}-{}", copy.log.topic, key.1));
-            }
-        }
-        if outdated.is_empty() {
-            return Ok(cut);
-        }
-    }
-    bail!(
-        "records of {} are deleted or compacted faster than they can be copied: raise \
-         retention.ms, retention.bytes or min.compaction.lag.ms",
-        names(outdated)
-    )
 }
 
 /// Prepares a pass.
@@ -191,8 +159,11 @@ fn aim(copies: &mut BTreeMap<Key, Copy>, cut: &Cut, is_first: bool) {
         let continues = (start..=*end).contains(&copy.log.end) && start >= copy.log.start;
         copy.log.start = start;
         copy.log.parts.retain(|part| part.next > start);
+        // It may have a record whose tombstone is gone, as `is_whole` would find after the copy.
+        let lacks_tombstones =
+            !is_first && copy.log.end < *end && point.horizon.0 > copy.horizon.max(copy.log.end);
         // Without a batch, nothing shows that the leader's log is the one that was copied.
-        if is_compacted || !continues || is_first && copy.log.parts.is_empty() {
+        if is_compacted || lacks_tombstones || !continues || is_first && copy.log.parts.is_empty() {
             copy.reset();
         }
         for gap in metadata.manifest((*id, *partition as i32)).iter().flat_map(|m| m.gaps()) {

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use sordini_core::api::fetch::backup::{self, Coordinator};
 use sordini_core::metadata::{Metadata, TopicId};
 use sordini_wire::error::ErrorCode;
-use sordini_wire::message::fetch::{FetchResponse, PartitionData};
+use sordini_wire::message::fetch::{FetchRequest, FetchResponse, PartitionData};
 use sordini_wire::message::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
@@ -55,6 +55,8 @@ pub struct Nodes<'a> {
     timeout: Duration,
     /// The host and port of each node when leaders were last looked up.
     pub addresses: BTreeMap<i32, (String, u16)>,
+    /// The controller at that time.
+    pub controller: i32,
 }
 
 impl<'a> Nodes<'a> {
@@ -64,8 +66,8 @@ impl<'a> Nodes<'a> {
         cluster: &'a mut dyn Cluster,
         timeout: Duration,
     ) -> Result<Nodes<'a>> {
-        let mut nodes =
-            Nodes { host, cluster, id: String::new(), timeout, addresses: BTreeMap::new() };
+        let (id, addresses) = Default::default();
+        let mut nodes = Nodes { host, cluster, id, timeout, addresses, controller: -1 };
         let found = nodes.retry(|nodes| nodes.cluster.metadata(Vec::new()))?;
         nodes.id = found.cluster_id.context("the cluster has no ID")?.to_string();
         Ok(nodes)
@@ -74,6 +76,11 @@ impl<'a> Nodes<'a> {
     /// Discards responses that are still in flight.
     pub fn disconnect(&mut self) {
         self.addresses.keys().for_each(|node| self.cluster.disconnect(*node));
+    }
+
+    /// Connects again after a failure.
+    pub fn reconnect(&mut self) {
+        self.cluster.reconnect();
     }
 
     /// Repeats `attempt` after transient failures, until the timeout.
@@ -111,6 +118,13 @@ impl<'a> Nodes<'a> {
         Snapshot::parse(records.context("the controller sent no metadata")?)
     }
 
+    /// Sends a request that the backup can do without, so that a refusal is no error.
+    pub fn tell_controller(&mut self, request: &FetchRequest) -> Result<()> {
+        let code = ErrorCode(self.cluster.fetch_from_controller(request)?.error_code);
+        ensure!(code != ErrorCode::NOT_LEADER_OR_FOLLOWER, again("the cluster has no controller"));
+        Ok(())
+    }
+
     /// Pauses transaction commits on these nodes for so long. Returns their coordinators.
     pub fn pause(&mut self, nodes: &BTreeSet<i32>, ms: u64) -> Result<Vec<Coordinator>> {
         let request = backup::request(&self.id, backup::PAUSE, ms);
@@ -127,6 +141,7 @@ impl<'a> Nodes<'a> {
         // A request for all topics would silently omit those that the user may not describe.
         let names = metadata.topics().map(|topic| Str::from(&*topic.name)).collect();
         let response = self.cluster.metadata(names)?;
+        self.controller = response.controller_id;
         for broker in &response.brokers {
             let (host, port) = (broker.host.to_string(), broker.port as u16);
             self.addresses.insert(broker.node_id, (host, port));

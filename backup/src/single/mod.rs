@@ -68,6 +68,8 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
     let mut places = Places::new(disk, dir, &backup.checkpoint)?;
     let first = number(host, data)?;
     let (mut copied, mut pass) = (0_u64, 0);
+    // The logs that have lost files go first, before the broker can remove more of them.
+    let mut volatile = BTreeSet::<LogId>::new();
     let checkpoint = loop {
         pass += 1;
         let mut checkpoint = next_checkpoint(host, data)?;
@@ -91,27 +93,34 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
         );
         let made = backup.checkpoint.logs.iter().chain(&checkpoint.logs).filter(|log| log.made);
         owned::note(disk, dir, made.map(|log| log.dir.name.to_string()))?;
-        let job = vec![(&mut known, &mut is_whole, &mut copied)];
-        workers::run(host, job, Total::Bytes(bytes), |host, (known, is_whole, copied), course| {
-            for (log, from) in checkpoint.logs.iter().zip(&sources).filter(|(log, _)| log.made) {
+        let mut order: Vec<_> = checkpoint.logs.iter().zip(&sources).collect();
+        order.sort_by_key(|(log, _)| !volatile.contains(&log.dir.log));
+        let mut gone = Vec::new();
+        let job = vec![(&mut known, &mut gone, &mut copied)];
+        workers::run(host, job, Total::Bytes(bytes), |host, (known, gone, copied), course| {
+            for &(log, from) in order.iter().filter(|(log, _)| log.made) {
                 let (from, to) = (&data.join(&*from.name), &dir.join(&*log.dir.name));
                 let mut tell = |more| {
                     *copied += more;
                     course.done.fetch_add(more, Relaxed);
                 };
                 let copy = Copy { disk: host.disk(), from, to, log };
-                *is_whole &= copy.run(known, &mut tell)? == Copied::Whole;
+                if copy.run(known, &mut tell)? == Copied::Gone {
+                    gone.push(log.dir.log);
+                }
             }
             Ok(())
         })?;
+        is_whole &= gone.is_empty();
+        volatile.extend(gone);
         // The first may have been under way when this command began, and lack what came before.
         if is_whole && checkpoint.number >= first + 2 {
             break checkpoint;
         }
         ensure!(
             pass < PASSES_MAX,
-            "the broker removes files faster than they can be copied: raise retention.ms, \
-             retention.bytes or min.compaction.lag.ms"
+            "the broker removes files faster than they can be copied: back up with --broker, or \
+             raise retention.ms, retention.bytes or min.compaction.lag.ms"
         );
     };
     disk.sync(dir)?;

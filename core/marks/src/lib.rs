@@ -61,6 +61,7 @@ table! {
     SegmentsExpired "retention advanced the log start offset";
     ChunkUploaded "a chunk was uploaded, and is not in its manifest yet";
     SegmentsOffloaded "local retention dropped segments that are in the object store";
+    StartRaised "the leader of a tiered partition began to raise its log start offset";
     ChunkDeleted "an object that no manifest lists was deleted";
     CutTaken "a recovery point was written to the object store";
     AppendQueued "an Append waited for room on its connection";

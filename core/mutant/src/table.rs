@@ -256,6 +256,26 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Sordini 98035f40",
     },
     Mutant {
+        id: "E01",
+        change: "segments that are in both tiers count twice towards retention.bytes",
+        known_from: "planted in Sordini 98035f40, whose swarm missed it",
+    },
+    Mutant {
+        id: "E02",
+        change: "a new leader of a tiered partition reports its log start offset before its claim",
+        known_from: "planted in Sordini 98035f40, whose swarm missed it",
+    },
+    Mutant {
+        id: "E03",
+        change: "a leader whose metadata lag takes an expired chunk for a lost one",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
+        id: "E04",
+        change: "compaction goes on while a backup copies, and outruns it",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
         id: "F01",
         change: "a deleted log's directory gets a name longer than NAME_MAX",
         known_from: "Sordini 119bbe5",

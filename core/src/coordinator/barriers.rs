@@ -10,7 +10,7 @@ const HEARTBEAT_TICKS: u32 = 10;
 
 /// Passed once this node has applied all metadata that were committed when it was created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Barrier(u64);
+pub(super) struct Barrier(pub u64);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Barriers {

@@ -1,6 +1,7 @@
 //! Confirmed reads of other nodes' state.
 
 use super::Coordinators;
+use super::barriers::Barrier;
 use crate::base::Needs;
 use crate::context::Context;
 use crate::peers::frame::{Frame, Query};
@@ -51,6 +52,16 @@ impl Coordinators {
             Query::Share(message) => self.on_share_message(replicas, cx, from, message),
             Query::Join(join, log) => self.on_join(replicas, join, log),
         }
+    }
+
+    /// Creates a metadata barrier for another component, and returns its number.
+    pub(crate) fn create_barrier(&mut self) -> u64 {
+        self.barriers.create().0
+    }
+
+    /// Whether the barrier with this number is passed.
+    pub(crate) fn has_passed_barrier(&self, number: u64) -> bool {
+        self.barriers.has_passed(Barrier(number))
     }
 
     /// Passes the barriers that the metadata have reached, and asks the controller about the rest.

@@ -19,6 +19,8 @@ use sordini_log::{LogId, Mono};
 pub(crate) struct Maintenance {
     retention: Retention,
     compactor: Compactor,
+    /// As the controller, this node decides no compaction until then, because a backup has asked.
+    pub compaction_held_until: Mono,
     scrubber: Scrubber,
     total_size: TotalSize,
     repairs: Repairs,

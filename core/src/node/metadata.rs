@@ -70,7 +70,8 @@ impl Node {
 
     /// Sends the compactor's decision, if it has just made one, to the controller.
     pub(super) fn propose_compaction(&mut self, ctx: &mut TurnContext<'_>) {
-        let Some(record) = self.maintenance.take_proposal().filter(|r| !self.waits_for_cut(r))
+        let now = ctx.now.mono;
+        let Some(record) = self.maintenance.take_proposal().filter(|r| !self.waits_for_cut(r, now))
         else {
             return;
         };

@@ -118,7 +118,7 @@ impl Node {
                 );
             }
             Frame::Draft { record } => match MetadataRecord::decode(&record) {
-                Ok(record) if self.waits_for_cut(&record) => {}
+                Ok(record) if self.waits_for_cut(&record, ctx.now.mono) => {}
                 Ok(MetadataRecord::PartitionCompacted { .. }) => {
                     let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
                     controller.propose_compaction(

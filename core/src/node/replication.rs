@@ -47,7 +47,9 @@ impl Node {
         self.detect_failures(ctx);
         self.resend_tick(ctx, ticks);
         let (Lent { coordinators, replicas, .. }, mut cx) = self.lend(ctx);
+        replicas.remote_cache.ask_barrier(|| coordinators.create_barrier());
         coordinators.barriers_tick(replicas, &mut cx);
+        replicas.remote_cache.pass_barriers(cx.waits, now, |n| coordinators.has_passed_barrier(n));
         self.tick_replicas(ctx);
         let Replicas { transfers, partitions, health, active, .. } = &mut self.replicas;
         let successors = Successors { partitions, peers: &self.peers, health };

@@ -20,7 +20,8 @@ pub struct TieringStatus {
     /// Its requests.
     pub counts: StoreCounts,
     /// On the controller, unless recovery points are off: the time whose changes a restore from
-    /// the store could lose, ms. Before the first recovery point, the time since its election.
+    /// the store could lose, ms. Before the first recovery point, the age of the oldest chunk,
+    /// or the time for which this process has been serving if that is longer.
     pub recovery_point_age_ms: Option<u64>,
 }
 
@@ -93,12 +94,19 @@ impl Node {
         tiering.on_cut_message(replicas, &mut cx, from, message, quiet);
     }
 
-    /// Whether this is a compaction that would spoil the running cut. Its leader repeats it.
-    pub(super) fn waits_for_cut(&self, record: &MetadataRecord) -> bool {
+    /// A backup asks the controller to decide no compaction until then.
+    pub(crate) fn hold_compaction(&mut self, until: Mono) {
+        self.maintenance.compaction_held_until = until;
+    }
+
+    /// Whether this is a compaction that would spoil the cut of a recovery point or of a backup.
+    /// Its leader repeats it.
+    pub(super) fn waits_for_cut(&self, record: &MetadataRecord, now: Mono) -> bool {
         let MetadataRecord::PartitionCompacted { topic, partition, .. } = *record else {
             return false;
         };
         self.maintenance.tiering.cuts.holds_compaction((topic, partition))
+            || now < self.maintenance.compaction_held_until && self.replicas.is_controller()
     }
 
     /// Gives a record to the controller. Only this node's own are sent on.

@@ -8,6 +8,7 @@ use super::Partition;
 use crate::metadata::PartitionId;
 use crate::metadata::remote::{Manifest, extend_epochs};
 use sordini_log::{Epoch, Offset};
+use sordini_mutant::mutant;
 use sordini_raft::EpochHistory;
 use std::borrow::Cow;
 
@@ -51,7 +52,7 @@ impl Partition {
 
     /// Whether [`Partition::log_start`] is current. If not, it may be too low.
     pub fn knows_log_start(&self) -> bool {
-        self.remote.as_ref().is_none_or(|remote| !remote.may_lag)
+        self.remote.as_ref().is_none_or(|remote| mutant!(E02, !remote.may_lag, true))
             || self.start == Offset(0)
             || self.has_claimed()
     }

@@ -4,6 +4,7 @@ use super::Replicas;
 use crate::partition::retention::SegmentFacts;
 use sordini_log::segment::Segment;
 use sordini_log::{LogId, Wall};
+use sordini_mutant::mutant;
 
 /// The journal records append times in whole seconds.
 const WALL_GRAIN_MS: i64 = 1000;
@@ -35,6 +36,7 @@ impl Replicas {
         let (partition, mut local) = (self.partition(log), self.local_extents(log));
         let Some(manifest) = self.metadata.manifest(partition.place()) else { return local };
         let base = self.storage().segments(log).first().map_or(partition.end(), |s| s.base);
+        let base = mutant!(E01, base, sordini_log::Offset(u64::MAX));
         let remote = manifest.chunks.iter().take_while(|chunk| chunk.name.base < base);
         // Of a chunk that overlaps the segments, no byte counts: counting one twice would make
         // retention delete too much.

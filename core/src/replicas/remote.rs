@@ -4,6 +4,7 @@ mod cache;
 mod eviction;
 mod link;
 mod loader;
+mod missing;
 mod reads;
 mod streams;
 mod tasks;
@@ -27,6 +28,7 @@ use cache::Part;
 use loader::Loader;
 use sordini_log::{LogId, Mono, Now, Offset};
 use sordini_marks::Mark;
+use sordini_mutant::mutant;
 use sordini_wire::batch::Marker;
 
 impl Replicas {
@@ -50,7 +52,9 @@ impl Replicas {
         part: Part,
         result: StoreResult,
     ) {
-        let failure = self.remote_cache.on_read(&mut self.store_tasks, waits, now, part, result);
+        let may_lag = mutant!(E03, self.partitions.is_clustered(), false);
+        let Replicas { remote_cache: cache, store_tasks: tasks, .. } = self;
+        let failure = cache.on_read(tasks, waits, now, part, result, may_lag);
         failure.into_iter().for_each(|failure| self.read_warnings.note(failure, &self.health));
     }
 
@@ -101,6 +105,7 @@ impl Replicas {
         }
         let led = self.partitions.leadership_mut(log).expect("the caller leads it");
         led.wanted_start = led.wanted_start.max(start);
+        self.store.marks().mark(Mark::StartRaised);
         self.note_tiered(log);
     }
 

@@ -104,19 +104,20 @@ impl World {
 
     /// Whether a controller reports a recovery point with all that was committed at this time.
     pub(super) fn has_cut_since(&self, since: Nanos) -> bool {
-        // Until a new controller has taken a cut, the age rests on two wall clocks.
-        if self.ledger.ahead_ms + self.ledger.behind_ms > 0 && self.now < since + 5000 * MS {
-            return false;
-        }
         if self.needlessly_stale().is_some() {
             return false;
         }
         self.nodes.iter().filter(|node| node.listening).any(|node| {
             let (own, now) = (node.shard.node(), node.clock.mono(self.now));
             let age = own.tiering_status(now).recovery_point_age_ms;
+            let Some(newest) = own.metadata().kept_cuts().cuts.last() else { return false };
+            // With wrong wall clocks, a predecessor's cut is dated by when this process saw it.
+            let epoch = own.partitions().get(&LogId::METADATA).map_or(0, |log| log.epoch().0);
+            let is_vague = newest.id.number >> 32 < u64::from(epoch)
+                && self.ledger.ahead_ms + self.ledger.behind_ms > 0
+                && self.now < since + 5000 * MS;
             // Its clock may be slow.
-            age.is_some_and(|ms| 2 * (ms + 1) * MS < self.now - since)
-                && !own.metadata().kept_cuts().cuts.is_empty()
+            !is_vague && age.is_some_and(|ms| 2 * (ms + 1) * MS < self.now - since)
         })
     }
 
@@ -178,5 +179,53 @@ impl World {
         let mut keys = self.store.bucket.objects.keys();
         let key = keys.find(|key| key.starts_with(CUT_PREFIX) && !stays(key))?;
         Some(format!("no kept cut names {key}, and it is never deleted"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::heap::SECOND;
+    use crate::scenario::Scenario;
+    use crate::world::World;
+    use std::sync::Arc;
+
+    /// The age that is reported at 6 s. The store fails from `since` on, and at 4 s the controller
+    /// leaves to nodes whose clocks are behind.
+    fn age_ms(since: &str) -> (usize, u64) {
+        let late = |node| {
+            format!(
+                "{{ kind = 'clock_step', where = 'node {node}', by = '1h', back = true, when = '1ms', mend = '1h' }}"
+            )
+        };
+        let text = format!(
+            "title = 'x'\nspan = '10s'\nnodes = 3\ncluster = true\n\
+             broker = {{ 'remote.log.recovery.point.interval.ms' = 300 }}\n\
+             load = [{{ kind = 'tiering', rate = '5/s' }}]\n\
+             fault = [{}, {},\n\
+             {{ kind = 'store_fails', how = 'refuse', percent = 100, all = true, when = '{since}', mend = '1h' }},\n\
+             {{ kind = 'process_stop', where = 'node 0', when = '4s', mend = '1h' }}]",
+            late(1),
+            late(2)
+        );
+        let mut world = World::new(0, Arc::new(Scenario::parse("", &text).unwrap()));
+        world.pause(6 * SECOND).unwrap();
+        let reported = world.nodes[1..].iter().find_map(|node| {
+            let (own, now) = (node.shard.node(), node.clock.mono(world.now));
+            let age_ms = own.tiering_status(now).recovery_point_age_ms?;
+            Some((own.metadata().kept_cuts().cuts.len(), age_ms))
+        });
+        reported.expect("another node is the controller")
+    }
+
+    #[test]
+    fn a_new_controller_with_a_late_clock_keeps_the_age_of_the_recovery_point() {
+        let (cuts, age_ms) = age_ms("2s");
+        assert!(cuts > 0 && age_ms >= 3900, "{cuts} points, {age_ms} ms");
+    }
+
+    #[test]
+    fn an_election_does_not_reset_the_time_without_a_recovery_point() {
+        let (cuts, age_ms) = age_ms("0s");
+        assert!(cuts == 0 && age_ms >= 5000, "{cuts} points, {age_ms} ms");
     }
 }

@@ -439,15 +439,14 @@ impl World {
         }
     }
 
-    /// Whether a file may be gone that a response is sent from: with its log, by a truncation, a
-    /// compaction or a repair, or because the client has taken too long. Retention, DeleteRecords
-    /// and offloading wait for the response.
+    /// Whether a file may be gone that a response is sent from: with its log, by a truncation, or
+    /// because the client has taken too long. Retention, DeleteRecords, offloading, compaction and
+    /// repairs wait for the response.
     fn may_be_gone(&self, conn: ConnId, log: LogId, generation: Generation) -> bool {
         let Some(link) = self.links.find(conn) else { return true };
         let storage = self.nodes[link.node as usize].shard.node().storage();
         !storage.contains(log)
             || storage.generation(log) != generation
-            || storage.round(log) > 0
             || self.now >= link.accepted + self.ledger.soonest(PINNED_MS_MAX)
     }
 

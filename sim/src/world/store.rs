@@ -32,6 +32,8 @@ use sordini_log::Offset;
 
 /// The longest delay of a request that has already been reported as failed.
 pub(super) const LATE_MAX: Nanos = 3 * SECOND;
+/// A node whose metadata have lagged for so long gives up its leaderships, ms.
+const CUT_OFF_MS: u64 = 2000;
 /// Objects of others, with keys that resemble ours.
 const FOREIGN: [&str; 4] =
     ["cuts/points/1-1", "owner/notes", "topics/AAAAAAAAAAAAAAAAAAAAAA/0/0-0-0-0", "topics/README"];
@@ -100,6 +102,8 @@ pub struct Store {
     pub(super) logs: BTreeMap<PartitionId, TieredLog>,
     /// Until when requests may fail or wait because of a fault.
     pub(super) troubled_until: Option<Nanos>,
+    /// Until when a read may wait for the metadata that say that its chunk has expired.
+    lagging_until: Option<Nanos>,
     /// The end of the newest committed metadata, and the keys that they list.
     pub(super) listed: (Offset, BTreeSet<String>),
     pub(super) cuts: super::cut_audit::Cuts,
@@ -148,6 +152,7 @@ impl Store {
             is_cleaned: false,
             logs,
             troubled_until: None,
+            lagging_until: None,
             listed,
             cuts,
             uploads,
@@ -225,9 +230,9 @@ impl World {
         self.store.troubled_until >= Some(since)
     }
 
-    /// Whether a narrow link can have delayed a request to the store since then.
+    /// Whether a narrow link or lagging metadata can have delayed a remote read since then.
     pub(super) fn was_store_slow(&self, since: Nanos) -> bool {
-        self.store.link.busy_at >= Some(since)
+        self.store.link.busy_at.max(self.store.lagging_until) >= Some(since)
     }
 
     /// A request fails within this time. Readers get the same error for a moment after that.
@@ -339,8 +344,8 @@ impl World {
                 }
                 let result = self.store.apply(&request);
                 if result.is_err() && self.reads_expired_chunk(node, life, &request) {
-                    self.ledger.tolerates("a read of an expired chunk on lagging metadata", true);
-                    self.note_store_trouble(0);
+                    self.ledger.tolerates("a read that waits for lagging metadata", true);
+                    self.store.lagging_until = Some(self.now + self.ledger.latest(CUT_OFF_MS));
                 }
                 if trouble != Some(Trouble::Late) {
                     let leg = Leg::Response(self.store.distort(result, trouble));

@@ -209,8 +209,11 @@ impl Storage {
         while let Some((_, id, name)) = self.replaced.pop_front_if(|(at, ..)| *at <= now.mono) {
             let Some(log) = self.logs.get_mut(&id) else { continue };
             log.replaced.retain(|replaced| *replaced != name);
+            if self.keep_pinned(now, id, name) {
+                continue;
+            }
             for file in name.all_files() {
-                let file = FileName::Log(log.dir.clone(), file);
+                let file = FileName::Log(self.log(id).dir.clone(), file);
                 out.push(DiskOp { kind: OpKind::Unlink { file }, done: Done::Nothing });
             }
         }

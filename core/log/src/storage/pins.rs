@@ -1,4 +1,4 @@
-//! Keeps the files of deleted segments while responses are sent from them.
+//! Keeps the files of deleted or replaced segments while responses are sent from them.
 //!
 //! Such a file keeps its name, so after a crash the sweep removes it like any other file below the
 //! log start offset. It is never recycled.

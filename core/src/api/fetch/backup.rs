@@ -1,12 +1,13 @@
-//! The two things that `sordini backup` needs of a cluster besides its records.
+//! What `sordini backup` needs of a cluster besides its records.
 //!
-//! Both are a Fetch of the metadata topic that carries the cluster ID, and need CLUSTER_ACTION, as
+//! Each is a Fetch of the metadata topic that carries the cluster ID, and needs CLUSTER_ACTION, as
 //! fetches between Kafka's controllers do. The partition index selects the operation:
 //!
 //! - [`SNAPSHOT`], on the controller: one batch. Its first record is a snapshot of the metadata,
 //!   and each further record names a secret that was left out.
 //! - [`PAUSE`]: holds transaction commits on this node for `max_wait_ms`; 0 resumes them. The
 //!   response has an entry for each loaded transaction coordinator ([`Coordinator`]).
+//! - [`HOLD`], on the controller: decides no compaction for `max_wait_ms`; 0 ends the hold.
 
 use crate::acl::Operation;
 use crate::config::table::{self, Row};
@@ -15,6 +16,7 @@ use crate::node::{Node, TurnContext};
 use crate::response::Response;
 use crate::waits::Served;
 use sordini_log::LogId;
+use sordini_mutant::mutant;
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
 use sordini_wire::error::ErrorCode;
@@ -29,6 +31,10 @@ pub const SNAPSHOT: i32 = 0;
 pub const PAUSE: i32 = 1;
 /// The longest pause, and the longest that one commit is held, ms.
 pub const PAUSE_MS_MAX: u64 = 4000;
+/// The partition index that holds or resumes compaction.
+pub const HOLD: i32 = 2;
+/// The longest hold of compaction that one request obtains, ms.
+pub const HOLD_MS_MAX: u64 = 30_000;
 
 /// A transaction coordinator. If it is not committing, and is reported the same again later, none
 /// of its transactions has committed in between.
@@ -71,9 +77,10 @@ impl Coordinator {
 pub fn request(cluster_id: &str, operation: i32, pause_ms: u64) -> FetchRequest {
     let partitions = vec![FetchPartition { partition: operation, ..Default::default() }];
     let topic = FetchTopic { topic_id: TopicId::METADATA.into(), partitions, ..Default::default() };
+    let ms_max = if operation == HOLD { HOLD_MS_MAX } else { PAUSE_MS_MAX };
     FetchRequest {
         cluster_id: Some(Str::from(cluster_id)),
-        max_wait_ms: pause_ms.min(PAUSE_MS_MAX) as i32,
+        max_wait_ms: pause_ms.min(ms_max) as i32,
         topics: vec![topic],
         ..Default::default()
     }
@@ -88,7 +95,8 @@ pub(super) fn handle(
     let (Some(cluster_id), [topic]) = (&request.cluster_id, &request.topics[..]) else {
         return None;
     };
-    let [FetchPartition { partition: operation @ (SNAPSHOT | PAUSE), .. }] = topic.partitions[..]
+    let [FetchPartition { partition: operation @ (SNAPSHOT | PAUSE | HOLD), .. }] =
+        topic.partitions[..]
     else {
         return None;
     };
@@ -104,6 +112,9 @@ pub(super) fn handle(
     if operation == SNAPSHOT {
         return Some(snapshot(node, ctx));
     }
+    if operation == HOLD {
+        return Some(hold(node, ctx, request.max_wait_ms));
+    }
     let pause_ms = (request.max_wait_ms.max(0) as u64).min(PAUSE_MS_MAX);
     node.coordinators.commit_gate().paused_until = ctx.now.mono.after_ms(pause_ms);
     let commits = node.coordinators.commit_gate().commits;
@@ -114,6 +125,15 @@ pub(super) fn handle(
         Coordinator { partition, leader_epoch: epoch.wire(), commits, is_committing }.entry()
     });
     Some(Served::after(needs, response(entries.collect())))
+}
+
+fn hold(node: &mut Node, ctx: &TurnContext<'_>, ms: i32) -> Served {
+    if !node.replicas.is_controller() {
+        return refused(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    }
+    let ms = mutant!(E04, (ms.max(0) as u64).min(HOLD_MS_MAX), 0);
+    node.hold_compaction(ctx.now.mono.after_ms(ms));
+    Served::now(response(Vec::new()))
 }
 
 fn snapshot(node: &mut Node, ctx: &mut TurnContext<'_>) -> Served {

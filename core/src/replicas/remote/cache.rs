@@ -4,6 +4,7 @@
 //! sent, and concurrent readers share it. A stream holds a run until it has passed it; what nobody
 //! holds stays for other readers while there is room. [`super::loader`] decides what is requested.
 
+use super::missing::MissingChunks;
 use super::streams::{Reader, Stream, StreamId, Streams};
 use super::tasks::{Purpose, StoreTasks};
 use crate::chunk::{Block, Footer};
@@ -118,6 +119,7 @@ pub(crate) struct RemoteCache {
     pub(super) is_dirty: bool,
     /// The positions in chunks at which one read has failed, and when.
     suspects: BTreeMap<(LogId, ChunkName, u64), Mono>,
+    missing: MissingChunks,
     /// Whether a pending read may go on.
     has_progress: bool,
     wakes_at: Option<Mono>,
@@ -299,7 +301,8 @@ impl RemoteCache {
     }
 
     /// A request has completed. Readers see only its second failure in a row, unless the object is
-    /// missing: wrong bytes and timeouts are often transient too.
+    /// missing: wrong bytes and timeouts are often transient too. If this node's metadata `may_lag`,
+    /// a missing object may have expired ([`super::missing`]).
     pub(super) fn on_read(
         &mut self,
         tasks: &mut StoreTasks,
@@ -307,6 +310,7 @@ impl RemoteCache {
         now: Mono,
         part: Part,
         result: StoreResult,
+        may_lag: bool,
     ) -> Option<Failure> {
         let entry = self.pool(part).remove(part).expect("a part is not evicted while it loads");
         let Entry { state: State::Loading(mut load), base, bytes, holder, .. } = entry else {
@@ -330,18 +334,44 @@ impl RemoteCache {
         let error = match verified {
             Ok((state, next)) => {
                 self.suspects.remove(&suspect);
+                self.missing.found(part);
                 self.pool(part).insert(Part { next, ..part }, entry(state, bytes));
                 return None;
             }
             Err(error) => error,
         };
-        if self.suspects.insert(suspect, now).is_none() && error.kind != StoreErrorKind::NotFound {
+        let is_missing = error.kind == StoreErrorKind::NotFound;
+        if is_missing && may_lag && self.missing.must_wait(part, now) {
+            self.pool(part).insert(part, entry(State::Loading(load), 0));
+            return None;
+        }
+        if self.suspects.insert(suspect, now).is_none() && !is_missing {
             return None;
         }
         // The later blocks may be intact.
         let next = load.blocks.first().map(|block| block.next);
         self.pool(part).insert(Part { next, ..part }, entry(State::Failed, 0));
         Some(Failure { place: load.place, chunk: part.chunk, error })
+    }
+
+    /// Creates a metadata barrier if chunks have been missing since the last call.
+    pub fn ask_barrier(&mut self, create: impl FnMut() -> u64) {
+        self.missing.ask(create);
+    }
+
+    /// The readers whose barriers are passed ask again, with current metadata.
+    pub fn pass_barriers(
+        &mut self,
+        waits: &mut Waits,
+        now: Mono,
+        has_passed: impl Fn(u64) -> bool,
+    ) {
+        for part in self.missing.take_passed(has_passed, now) {
+            self.pool(part).remove(part);
+            (self.is_dirty, self.has_progress) = (true, true);
+            self.streams.wake(part.log);
+            waits.look_again(part.log);
+        }
     }
 
     /// Drops what is idle, and wakes the readers that wait for room.

@@ -15,7 +15,9 @@ use sordini_backup::cluster::{Cluster, Connection, Transient};
 use sordini_backup::disk::{Disk, File, Guard, Lock, Mode, Stat};
 use sordini_backup::host::{Claim, Course, Host, Job, Total};
 use sordini_backup::{CHECKPOINT_REQUEST, FORMAT_FILE, INCOMPLETE};
+use sordini_core::api::fetch::backup::HOLD;
 use sordini_core::seam::store::{StoreErrorKind, StoreOk, StoreRequest, StoreResult};
+use sordini_log::LogId;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::fetch::{FetchRequest, FetchResponse};
@@ -33,8 +35,10 @@ pub const LIVE: &str = "/live";
 const PATIENCE: Nanos = 120 * SECOND;
 /// Besides, it may use the network so often: twenty passes that fetch one batch at a time.
 const TRIPS_MAX: u64 = 30_000;
-/// After so long, the operator stops writers whose deletions make a backup repeat its passes.
+/// After so long, the operator stops the writers if a backup has lost its hold on compaction.
 const LOADED_MAX: Nanos = 20 * SECOND;
+/// In one run of so many, the brokers are of a release that cannot hold compaction.
+const NO_HOLD_ONE_IN: u64 = 5;
 /// One response in so many is lost.
 const LOSS_ONE_IN: u64 = 40;
 /// So many requests to the store fail in a row at most, which a tool must outlast.
@@ -64,12 +68,14 @@ pub struct Machine<'a> {
     /// The requests to the store that have failed in a row.
     store_failures: Cell<u32>,
     deadline: Cell<Nanos>,
-    /// When the tool began, and how much retention and compaction had removed by then.
-    begun: Cell<(Nanos, u128)>,
+    /// When the tool began, and the controller's epoch then.
+    begun: Cell<(Nanos, Option<u32>)>,
+    ignores_holds: bool,
 }
 
 impl<'a> Machine<'a> {
     pub fn new(world: &'a mut World, files: Files, chance: Chance) -> Machine<'a> {
+        let ignores_holds = world.scenario.is_drawn && world.seed.is_multiple_of(NO_HOLD_ONE_IN);
         let (deadline, chance) = (Cell::new(world.now + PATIENCE), RefCell::new(chance));
         let store = RefCell::new(world.store.clone());
         let (world, failure) = (RefCell::new(world), RefCell::default());
@@ -91,6 +97,7 @@ impl<'a> Machine<'a> {
             store_failures,
             deadline,
             begun,
+            ignores_holds,
         }
     }
 
@@ -137,7 +144,12 @@ impl<'a> Machine<'a> {
     pub fn start_clock(&self) {
         let world = self.world.borrow();
         self.deadline.set(world.now + PATIENCE + TRIPS_MAX * world.scenario.pace.net);
-        self.begun.set((world.now, super::audit::removed(&world)));
+        self.begun.set((world.now, world.replicas.newest_epoch(LogId::METADATA)));
+    }
+
+    /// Whether the running backup may lack its hold on compaction, through no fault of its own.
+    pub fn may_lack_hold(&self, world: &World) -> bool {
+        self.ignores_holds || world.replicas.newest_epoch(LogId::METADATA) != self.begun.get().1
     }
 
     /// Lets the world go on.
@@ -150,9 +162,8 @@ impl<'a> Machine<'a> {
             }
         }
         world.now = world.now.max(end);
-        // Where writers are faster than the copy, each pass takes longer than the one before.
-        let (begun, removed) = self.begun.get();
-        if end > begun + LOADED_MAX && super::audit::removed(world) != removed {
+        // If writers are faster than the copy, each pass then takes longer than the one before.
+        if end > self.begun.get().0 + LOADED_MAX && self.may_lack_hold(world) {
             world.clients.iter_mut().for_each(|client| client.making = false);
         }
         if end > self.deadline.get() {
@@ -202,6 +213,14 @@ impl<'a> Machine<'a> {
             }
             _ => Err(Transient(anyhow!("node {node} closed the connection")).into()),
         }
+    }
+
+    /// Whether this is a request to hold compaction that the brokers do not know.
+    fn ignores(&self, request: &FetchRequest) -> bool {
+        let mut operations = request.topics.iter().flat_map(|topic| &topic.partitions);
+        self.ignores_holds
+            && request.cluster_id.is_some()
+            && operations.any(|p| p.partition == HOLD)
     }
 
     fn call_all<Q: Message, A: Message>(&self, all: Vec<(i32, Q)>, version: i16) -> Result<Vec<A>> {
@@ -427,6 +446,9 @@ impl Cluster for Client<'_, '_> {
     }
 
     fn fetch_from_controller(&mut self, request: &FetchRequest) -> Result<FetchResponse> {
+        if self.machine.ignores(request) {
+            return Ok(FetchResponse::default());
+        }
         let controller = self.metadata(Vec::new())?.controller_id;
         self.machine.call(if controller < 0 { self.node } else { controller }, request, 17)
     }
@@ -453,6 +475,9 @@ impl Cluster for Client<'_, '_> {
 
 impl Connection for Client<'_, '_> {
     fn fetch(&mut self, request: &FetchRequest) -> Result<FetchResponse> {
+        if self.machine.ignores(request) {
+            return Ok(FetchResponse::default());
+        }
         self.machine.call(self.node, request, 17)
     }
 }

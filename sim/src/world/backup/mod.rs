@@ -293,7 +293,11 @@ impl Trial<'_> {
             let (now, removed) = self.world(|world| (Promise::of(world), audit::removed(world)));
             let is_outrun = |error: &str| {
                 error.contains("faster than they can be copied")
-                    && self.world(|world| audit::removed(world)) != removed
+                    && self.world(|world| {
+                        let may_be =
+                            self.tool == Tool::BackupData || self.machine.may_lack_hold(world);
+                        may_be && audit::removed(world) != removed
+                    })
             };
             match self.attempt(run < runs, &|| self.back_up_once(dir))? {
                 None => {

@@ -32,7 +32,7 @@ pub(super) use schedule::Schedule;
 use super::{Output, Uploads};
 use crate::base::store_status::{Finding, FindingKind};
 use crate::context::Context;
-use crate::metadata::remote::{CutEntry, Owner};
+use crate::metadata::remote::{CutEntry, CutId, Owner};
 use crate::metadata::{Metadata, PartitionId};
 use crate::peers::frame::{CutBody, CutMessage};
 use crate::replicas::Replicas;
@@ -53,6 +53,8 @@ type Index = BTreeMap<PartitionId, CutEntry>;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Cuts {
     schedule: Option<Box<Schedule>>,
+    /// The newest kept cut, and since when this process has known it, or that there is none.
+    newest: Option<(Option<CutId>, Mono)>,
     responder: Responder,
     uploader: Uploader,
 }
@@ -68,9 +70,12 @@ impl Cuts {
         out: &mut Vec<Output>,
     ) -> bool {
         self.respond(replicas, cx, owner, uploads, out);
+        let newest = replicas.metadata.kept_cuts().cuts.last().map(|cut| cut.id);
+        self.newest.take_if(|(known, _)| *known != newest);
+        let (_, since) = *self.newest.get_or_insert((newest, cx.now()));
         if self.schedule(replicas).is_none() {
             let epoch = controller_epoch(replicas);
-            self.schedule = epoch.map(|epoch| Box::new(Schedule::new(replicas, cx, epoch)));
+            self.schedule = epoch.map(|epoch| Box::new(Schedule::new(replicas, cx, epoch, since)));
         }
         self.schedule.as_mut().is_some_and(|schedule| schedule.flush(replicas, cx, owner, out))
     }

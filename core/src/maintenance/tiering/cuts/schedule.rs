@@ -62,9 +62,16 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    pub(super) fn new(replicas: &Replicas, cx: &Context<'_, '_>, epoch: Epoch) -> Schedule {
+    /// This process has known the newest cut, or that there is none, since `known_since`.
+    pub(super) fn new(
+        replicas: &Replicas,
+        cx: &Context<'_, '_>,
+        epoch: Epoch,
+        known_since: Mono,
+    ) -> Schedule {
         let (newest, wall_ms) = (replicas.metadata.kept_cuts().cuts.last(), cx.turn.now.wall.0);
         let current_ms = newest.map_or(wall_ms, |cut| cut.taken_ms);
+        let age_ms = dated_age_ms(&replicas.metadata, wall_ms).max(cx.now().ms_since(known_since));
         Schedule {
             epoch,
             count: cx.local.config.remote.cuts_kept,
@@ -79,7 +86,7 @@ impl Schedule {
             intact_ms: None,
             silent: Vec::new(),
             current_ms,
-            age: (cx.now(), wall_ms.saturating_sub(current_ms).max(0) as u64),
+            age: (cx.now(), age_ms),
             stale_count: 0,
             pause_ms: PAUSE_MS.0,
             holds_compaction: false,
@@ -376,6 +383,19 @@ impl Schedule {
         self.stale_count = if index.is_empty() { before } else { count };
         count > before
     }
+}
+
+/// The age of the newest cut by wall clocks; without one, that of the oldest chunk. This node's
+/// clock may be behind, so it is at least as late as the newest chunk says.
+fn dated_age_ms(metadata: &Metadata, wall_ms: i64) -> u64 {
+    let ends = || {
+        let all = metadata.manifests().flat_map(|(_, m)| [m.chunks.first(), m.chunks.last()]);
+        all.flatten().filter(|chunk| !chunk.is_gap()).map(|chunk| chunk.appended_ms)
+    };
+    let now_ms = ends().fold(wall_ms, i64::max);
+    let since_ms =
+        metadata.kept_cuts().cuts.last().map(|cut| cut.taken_ms).or_else(|| ends().min());
+    since_ms.map_or(0, |since_ms| now_ms.saturating_sub(since_ms).max(0) as u64)
 }
 
 fn earlier<'a>(catalog: &'a Catalog, scrub: &'a Scrub, attempt: &Attempt) -> Earlier<'a> {
