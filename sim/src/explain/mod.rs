@@ -1,30 +1,63 @@
 //! Explaining: a run as one page that a browser shows without a network.
 //!
-//! The page is `page.html` with the run as data in it: a lane for each node and client, messages as arrows, faults and deaths
-//! as bars, syncs, acknowledgements and facts as marks, and the failed check at its moment. The lanes of a cluster's nodes
-//! also have who leads a log in which epoch, where it ends on each, and how far it is committed. Everything that a
-//! person does there (zoom, filter, search) happens in the browser.
+//! The page is `page.html` with the run as data in it. It opens on an overview: the nodes with
+//! their faults and roles, a lane for each workload, the failed check, and a list of the key
+//! events with repeats folded. Messages, disk operations and single clients are a click away.
+//! Everything that a person does there (zoom, filter, search) happens in the browser.
 
 use crate::failure::Failure;
+use crate::fault::FAULTS;
 use crate::scenario::Scenario;
 use crate::world::stands::{Role, Stand};
 use crate::world::{Actor, Kind, Line};
 use sordini_btree::BTreeSet;
 use std::fmt::Write;
+use toml::{Table, Value};
 
 /// Styles, drawing and controls; the data go where it says `DATA`.
 const PAGE: &str = include_str!("page.html");
 
 /// The page of a run.
 pub fn html(scenario: &Scenario, seed: u64, story: &[Line], failure: Option<&Failure>) -> String {
-    let title = format!("{} seed {seed}", scenario.title);
-    page(&title, &scenario.text, story, failure)
+    let name = &scenario.title;
+    let title = if scenario.is_drawn { name.clone() } else { format!("{name}, seed {seed}") };
+    let faults: BTreeSet<usize> = scenario.faults.iter().map(|fault| fault.row).collect();
+    let about = |row: usize| format!("{}:{}", quoted(FAULTS[row].name), quoted(FAULTS[row].about));
+    let legend = format!(
+        "\"span\":{},\"workloads\":[{}],\"faults\":{{{}}},",
+        scenario.span,
+        list(workloads(scenario).into_iter()),
+        list(faults.into_iter().map(about))
+    );
+    render(&title, &scenario.text, &legend, story, failure)
+}
+
+/// The workload of each client, quoted.
+fn workloads(scenario: &Scenario) -> Vec<String> {
+    let table: Table = scenario.text.parse().unwrap_or_default();
+    let loads = match table.get("load") {
+        Some(Value::Array(loads)) => &loads[..],
+        one => one.map_or(&[][..], std::slice::from_ref),
+    };
+    let kinds = loads.iter().map(|load| load.get("kind").and_then(Value::as_str).unwrap_or(""));
+    let named = kinds.zip(&scenario.loads);
+    named.flat_map(|(kind, spec)| vec![quoted(kind); spec.clients as usize]).collect()
 }
 
 /// The page of anything that happened: its name, what it was made of, and what happened.
 pub fn page(title: &str, about: &str, story: &[Line], failure: Option<&Failure>) -> String {
+    render(title, about, "", story, failure)
+}
+
+/// `legend` has the members of the data that only a scenario knows.
+fn render(
+    title: &str,
+    about: &str,
+    legend: &str,
+    story: &[Line],
+    failure: Option<&Failure>,
+) -> String {
     let mut lanes: Vec<Actor> = story.iter().flat_map(actors).collect();
-    // Clients above, nodes below: a request goes down and its answer up.
     lanes.sort_by_key(|actor| match actor {
         Actor::World => (0, 0),
         Actor::Client(n) => (1, *n),
@@ -33,7 +66,7 @@ pub fn page(title: &str, about: &str, story: &[Line], failure: Option<&Failure>)
     lanes.dedup();
     let lane =
         |actor: &Actor| lanes.iter().position(|l| l == actor).expect("every actor has a lane");
-    let mut data = String::from("{");
+    let mut data = format!("{{{legend}");
     let _ = write!(data, "\"title\":{},\"about\":{},", quoted(title), quoted(about));
     if let Some(failure) = failure {
         let (check, what) = (quoted(failure.check), quoted(&failure.what));

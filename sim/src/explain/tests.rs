@@ -23,6 +23,7 @@ fn a_page_has_the_lanes_the_lines_and_the_failure_of_its_run_and_asks_nobody() {
     let failure = Failure::new("acked_durability", "record 0/1 \"is\" gone");
     let page = html(&scenario, 3, &outcome.story, Some(&failure));
     assert!(page.contains(r#""lanes":["world","client 0","node 0"]"#));
+    assert!(page.contains(r#""span":2000000000,"workloads":["produce"],"faults":{"power_loss":""#));
     for word in ["FAULT power_loss", "power loss", "sends Produce", "-> done", "record 0/1 is at"] {
         assert!(page.contains(word), "{word}");
     }
