@@ -91,6 +91,8 @@ pub struct Sent {
     pub bytes_max: u32,
     /// Bytes of its batch as somebody read it; 0 if nobody did.
     pub bytes_read: u32,
+    /// How often its batch was sent, if it is the first one there.
+    pub sends: u32,
 }
 
 /// A topic that the scenario has.
@@ -265,6 +267,8 @@ pub struct Ledger {
     pub tables: Vec<tables::KeyRead>,
     /// What the keys of each compacted topic may have come to, by topic and client.
     pub table_keys: BTreeMap<(String, u32), tables::Keys>,
+    /// The deletions in those topics that also have retention or DeleteRecords.
+    pub table_deletions: BTreeMap<String, tables::Deletions>,
     /// What transactional clients were promised.
     pub transactions: transactions::Transactions,
     /// The simulator damaged something that transactions wrote, or their log.
@@ -281,8 +285,9 @@ pub struct Ledger {
     pub idle_logs: Vec<census::IdleLog>,
     /// `min.insync.replicas` of topics that do not set it.
     pub insync_replicas_min: i64,
-    /// Acknowledged offsets whose copies are yet to be counted, with the number that is required.
-    pub uncounted: Vec<(Place, usize)>,
+    /// Acknowledged offsets whose copies are yet to be counted, with the number that is required,
+    /// and the wall clock at their first attempt, ms.
+    pub uncounted: Vec<(Place, usize, i64)>,
     /// The highest [`Clock::pace`](crate::clock::Clock::pace) that a drift has made.
     pub fastest_pace: u64,
     /// How far apart the wall clocks of the nodes are as a client sends.
@@ -386,6 +391,7 @@ impl Ledger {
             bytes: 0,
             bytes_max: 0,
             bytes_read: 0,
+            sends: 0,
         });
         self.tally.records[0] += 1;
         RecordId(u64::from(client) << 32 | records.len() as u64)

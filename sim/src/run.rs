@@ -15,6 +15,7 @@ use crate::ledger::causes::Tolerated;
 use crate::marks::{MARKS, Marks};
 use crate::scenario::{Scenario, show};
 use crate::story::name_partitions;
+use crate::world::aims::Aims;
 use crate::world::{Line, Node, World};
 use sordini_marks::{MARKS as CORE_MARKS, MarkCounts};
 use std::fmt;
@@ -36,6 +37,8 @@ pub struct Report {
     pub tally: Tally,
     /// Strikes that did harm, by row of [`FAULTS`].
     pub struck: Vec<u64>,
+    /// What became of the aimed ones.
+    pub aims: Aims,
     /// Rare states.
     pub marks: Marks,
     /// Rare places in the core.
@@ -163,6 +166,7 @@ impl Report {
             disk_ops: world.nodes.iter().map(|n| n.platter.counts.ops).sum(),
             tally: world.ledger.tally,
             struck: world.struck.clone(),
+            aims: Aims::of(&world.strikes),
             marks: world.marks,
             reached: world.all_marks(),
             looks: world.looks.clone(),
@@ -180,6 +184,7 @@ impl Report {
         self.tally.add(&other.tally);
         self.struck.resize(FAULTS.len(), 0);
         self.struck.iter_mut().zip(&other.struck).for_each(|(a, b)| *a += b);
+        self.aims.add(&other.aims);
         self.marks.add(&other.marks);
         self.reached.add(&other.reached);
         for (check, looks) in &other.looks {
@@ -243,6 +248,9 @@ impl fmt::Display for Report {
              unknown outcomes; records: {} sent, {} acknowledged, {} read",
             records[0], records[1], records[2]
         )?;
+        if !self.aims.is_empty() {
+            write!(f, "\n{}", self.aims)?;
+        }
         if let Some(outage) = self.longest_outage {
             write!(f, "\nlongest outage with a healthy majority: {} ms", outage / MS)?;
         }

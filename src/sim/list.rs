@@ -1,13 +1,13 @@
 //! `sordini sim list`: the tables of the simulator, with the parameters of each row.
 
-use super::{ListArgs, Verdict};
-use crate::output::{print, table};
+use super::{ListArgs, Seeds, Verdict};
+use crate::output::{Progress, print, table};
 use anyhow::{Result, bail};
 use sordini_sim::check::{AVAILABLE, CHECKS, CONVERGED, OF_THE_RUN, Wanted};
 use sordini_sim::fault::{self, FAULTS};
 use sordini_sim::load::{self, LOADS};
 use sordini_sim::run::Report;
-use sordini_sim::scenario::{EXCLUSIONS, Parameter, show};
+use sordini_sim::scenario::{EXCLUSIONS, Pairs, Parameter, show};
 
 /// Stands for the name above the parameters that all faults or loads have.
 const ALL: &str = "(all)";
@@ -17,6 +17,9 @@ type Entry = Vec<Vec<String>>;
 
 /// Runs the command.
 pub fn run(args: &ListArgs) -> Result<Verdict> {
+    if args.pairs {
+        return pairs(args);
+    }
     let mut sections = sections();
     let is_listed = |name| sections.iter().flat_map(|s| &s.1).any(|entry| entry[0][0] == name);
     if let Some(name) = args.names.iter().find(|name| !is_listed(name.as_str())) {
@@ -31,6 +34,23 @@ pub fn run(args: &ListArgs) -> Result<Verdict> {
     let shown = sections.iter().filter(|(_, entries)| !entries.is_empty());
     let text: Vec<_> = shown.map(|(name, entries)| table(&[name, ""], &entries.concat())).collect();
     print(&text.join("\n"))?;
+    Ok(Verdict::Held)
+}
+
+/// The coverage of pairs of features.
+fn pairs(args: &ListArgs) -> Result<Verdict> {
+    let mut pairs = Pairs::default();
+    if let Some(name) = args.names.iter().find(|name| !pairs.features().contains(&name.as_str())) {
+        bail!("unknown feature {name}; expected one of {}", pairs.features().join(", "));
+    }
+    let Seeds { from, to } = args.seeds;
+    let mut progress = Progress::pieces(to - from, "seeds");
+    for seed in from..to {
+        pairs.add(seed);
+        progress.set(seed + 1 - from);
+    }
+    drop(progress);
+    print(&pairs.show(&args.names))?;
     Ok(Verdict::Held)
 }
 

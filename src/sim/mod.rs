@@ -171,6 +171,12 @@ pub struct ListArgs {
     /// Show only these entries
     #[arg(value_name = "NAME")]
     names: Vec<String>,
+    /// Print how often the swarm draws each pair of features, and the rare and empty pairs
+    #[arg(long)]
+    pairs: bool,
+    /// Seeds whose scenarios --pairs counts, FROM..TO (TO is exclusive); none is run
+    #[arg(long, default_value = "0..20000", requires = "pairs")]
+    seeds: Seeds,
 }
 
 /// `sordini sim check-determinism`
@@ -432,7 +438,8 @@ Examples:
 const LIST_EXAMPLES: &str = "\
 Examples:
   sordini sim list
-  sordini sim list peer_link produce";
+  sordini sim list peer_link produce
+  sordini sim list --pairs --seeds 0..2000 tiering";
 const DETERMINISM_EXAMPLES: &str = "\
 Examples:
   sordini sim check-determinism --seeds 0..100";

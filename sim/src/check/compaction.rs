@@ -44,8 +44,11 @@ fn at_rest(ledger: &Ledger, census: &Census, looks: &mut Looks) -> Result<(), St
             }
         }
         for (key, found) in table {
-            let may = keys.get(&key);
-            if !may.map_or(found.is_none(), |may| may.contains(&found)) {
+            let may = keys.get(&key).map(|may| match ledger.table_deletions.get(topic) {
+                Some(deletions) => deletions.visible(*client, may, log.start),
+                None => may.clone(),
+            });
+            if !may.as_ref().map_or(found.is_none(), |may| may.contains(&found)) {
                 let when = census.when;
                 return Err(format!(
                     "{when}, key {key} of client {client}: expected one of {may:?}, got {found:?}"

@@ -71,7 +71,7 @@ struct Log<'a> {
     /// The length of the batch that each of them begins, bytes, 0 if it begins none; in the order
     /// of the records.
     bytes: Vec<i64>,
-    /// By the time of sending, ms: how many bytes had been sent.
+    /// By the time of sending, ms: how many bytes had been sent that a leader may have had.
     sent: Vec<(i64, i64)>,
     /// The longest batch: of an offset that nobody heard of we know no more.
     longest: i64,
@@ -94,14 +94,18 @@ impl<'a> Log<'a> {
         let sent_ms = |id: &RecordId| ledger.of(*id).map_or(i64::MIN, |sent| sent.sent_ms);
         let mut sent: Vec<(i64, i64)> =
             records.values().map(sent_ms).zip(bytes.iter().copied()).collect();
+        let of_part = || ledger.sent().map(|(_, sent)| sent).filter(|sent| sent.part == part);
+        // A leader also counts batches that its successor truncates. No producer saw those succeed.
+        let truncated =
+            |s: &Sent| (s.sent_ms, s.unacknowledged_copies() * s.bytes_stored_max(compresses));
+        sent.extend(of_part().filter(|_| ledger.is_cluster).map(truncated));
         sent.sort_unstable();
         let mut sum = 0;
         for (_, bytes) in &mut sent {
             sum += *bytes;
             *bytes = sum;
         }
-        let of_part = ledger.sent().filter(|(_, sent)| sent.part == part);
-        let longest = of_part.map(|(_, sent)| sent.bytes_stored_max(compresses)).max().unwrap_or(0);
+        let longest = of_part().map(|sent| sent.bytes_stored_max(compresses)).max().unwrap_or(0);
         let extent = ledger.extent(part).cloned().unwrap_or_default();
         Log { part, extent, view, records, bytes, sent, longest }
     }
@@ -115,13 +119,6 @@ impl<'a> Log<'a> {
     /// Whether every record that is gone, and that nobody asked to delete, was old or had enough
     /// behind it when somebody was told.
     fn check(&self, ledger: &Ledger, looks: &mut Looks) -> Result<(), String> {
-        // A leader also counts batches that its successor truncates. No producer saw those succeed.
-        let unsure =
-            |(_, sent): &(RecordId, &Sent)| sent.part == self.part && sent.sure().is_none();
-        let truncated = match ledger.is_cluster {
-            true => ledger.sent().filter(unsure).count() as i64 + ledger.tally.unknown as i64,
-            false => 0,
-        };
         let part = self.part;
         let (mut starts, mut before) = (self.extent.starts.iter().peekable(), 0);
         let gone = self.records.range(..self.view.start);
@@ -137,8 +134,7 @@ impl<'a> Log<'a> {
                 continue;
             };
             let unheard = self.view.end - offset - 1 - (self.records.len() as i64 - n);
-            let behind =
-                self.sent_by(told_ms) - before + (unheard.max(0) + truncated) * self.longest;
+            let behind = self.sent_by(told_ms) - before + unheard.max(0) * self.longest;
             let limits = ledger.retention(part.topic, sent.sent_ms, told_ms);
             if limits.bytes.is_some_and(|limit| behind >= limit) {
                 continue;

@@ -115,6 +115,22 @@ pub struct Strike {
     pub spec: usize,
     /// Live between strike and mend.
     pub hit: Option<Hit>,
+    /// What has become of its aim.
+    pub moment: Moment,
+}
+
+/// How far an aimed strike has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Moment {
+    /// It is not due yet, or not aimed.
+    Unsought,
+    /// It waits for its role, trigger or mark.
+    Awaited,
+    /// It has struck as it was aimed.
+    Found,
+    /// It has struck without its trigger or mark.
+    Missed,
 }
 
 /// A `[[fault]]` of a scenario.
@@ -128,6 +144,8 @@ pub struct Spec {
     pub target: Target,
     /// What it waits for there.
     pub trigger: Option<Trigger>,
+    /// Whether it gives up waiting after three quarters of the remaining span, and strikes.
+    pub anyway: bool,
     /// With `Some`, it waits for the turn in which the node reaches one of these.
     pub marks: Option<MarkSet>,
     /// When it strikes.
@@ -231,6 +249,7 @@ pub const COMMON: &[Parameter] = &[
          transaction coordinator",
     ),
     ("while", "", "wait until the target has pending work: uncommitted, marker, worker or read"),
+    ("anyway", "false", "stop waiting after 3/4 of the remaining span, and strike all the same"),
     ("on", "", "wait until the target reaches one of these marks, separated by spaces"),
     ("when", "", "start time or range, such as \"5s..40s\"; by default the last 95% of span"),
     ("mend", "\"50ms..2s\"", "duration, or a range of durations"),
@@ -251,6 +270,7 @@ impl Spec {
         let names = || FAULTS.iter().map(|row| row.name).collect::<Vec<_>>();
         let row = row.ok_or_else(|| params.wrong_choice("kind", &names()))?;
         let (target, trigger) = (Target::read(params, "where")?, Trigger::read(params)?);
+        let anyway = params.flag("anyway")?.unwrap_or(false);
         target.check(params, "where", nodes)?;
         let when = params.time_range("when")?.unwrap_or(span / 20..span);
         if when.start >= span {
@@ -261,6 +281,7 @@ impl Spec {
             stream: params
                 .number("stream", 0..4000)?
                 .unwrap_or(u64::from(TIMES_MAX) * number as u64) as u32,
+            anyway,
             target,
             trigger,
             marks: target::marks(params)?,
@@ -285,7 +306,15 @@ impl Spec {
             let drawn = chance.below(u64::from(nodes)) as u32;
             let node = if let Target::Node(node) = self.target { node } else { drawn };
             let (at, lasts) = (chance.within(self.when.clone()), chance.within(self.mend.clone()));
-            Strike { at, lasts, node, stream: self.stream + n, spec, hit: None }
+            Strike {
+                at,
+                lasts,
+                node,
+                stream: self.stream + n,
+                spec,
+                hit: None,
+                moment: Moment::Unsought,
+            }
         };
         (0..self.times).map(strike).collect()
     }

@@ -204,7 +204,7 @@ impl Ledger {
         let topic = place.part.topic;
         if self.is_cluster && !self.may_be_relaxed(topic, within) {
             let wanted = self.numbers((topic, INSYNC), self.insync_replicas_min, within).min();
-            self.uncounted.push((place, wanted.unwrap_or(1) as usize));
+            self.uncounted.push((place, wanted.unwrap_or(1) as usize, within.0));
         }
     }
 

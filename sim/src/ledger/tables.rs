@@ -3,6 +3,7 @@
 //! Each key has one client that writes it, and that knows what it may come to: the value of its
 //! last committed record, or one whose transaction may have been committed.
 
+use crate::heap::Nanos;
 use sordini_btree::{BTreeMap, BTreeSet};
 
 /// The number of a value; `None` where a key has none.
@@ -23,4 +24,23 @@ pub struct KeyRead {
     pub found: Value,
     /// Whether a tombstone may have been removed between two of its fetches.
     pub was_slow: bool,
+}
+
+/// What clients know of a compacted topic whose log start offset moves.
+#[derive(Clone, Debug, Default)]
+pub struct Deletions {
+    /// The highest log start offset that a client was told.
+    pub start: i64,
+    /// The highest that DeleteRecords has asked for.
+    pub requested: i64,
+    /// By client and number: the offset of each acknowledged value, and when it was sent.
+    pub values: BTreeMap<(u32, u32), (i64, Nanos)>,
+}
+
+impl Deletions {
+    /// What one of a client's keys may be for a reader who begins at `start`.
+    pub fn visible(&self, client: u32, may: &BTreeSet<Value>, start: i64) -> BTreeSet<Value> {
+        let is_kept = |n: &u32| self.values.get(&(client, *n)).is_none_or(|(at, _)| *at >= start);
+        may.iter().map(|value| value.filter(is_kept)).collect()
+    }
 }

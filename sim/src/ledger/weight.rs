@@ -18,13 +18,19 @@ impl Sent {
             (read, _) => read,
         })
     }
+
+    /// How many copies of its batch a leader may have had that nobody was promised.
+    pub fn unacknowledged_copies(&self) -> i64 {
+        let copies = if self.idempotent { self.sends.min(1) } else { self.sends };
+        i64::from(copies.saturating_sub(self.sure().is_some().into()))
+    }
 }
 
 impl Ledger {
-    /// How long the batch is that a record is the first of, bytes.
+    /// The batch that a record is the first of is sent, with this length in bytes.
     pub fn weigh(&mut self, id: RecordId, bytes: usize) {
         let sent = self.of_mut(id);
-        sent.bytes = bytes as u32;
+        (sent.bytes, sent.sends) = (bytes as u32, sent.sends + 1);
         sent.bytes_max = sent.bytes_max.max(sent.bytes + CODEC_BYTES_MORE);
     }
 

@@ -337,7 +337,9 @@ impl Load for Produce {
         batch.sends += 1;
         (batch.is_behind, batch.leader) = (sends_ahead.is_some(), None);
         let value = &mut self.value;
-        if batch.bytes.is_none() {
+        if let Some(bytes) = &batch.bytes {
+            ctx.ledger.weigh(batch.first, bytes.len());
+        } else {
             let mut builder = BatchBuilder::new(batch.codec);
             if let Some((id, epoch)) = producer.filter(|_| idempotent) {
                 builder = builder.producer(id, epoch, batch.sequence);

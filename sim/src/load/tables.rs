@@ -11,7 +11,12 @@
 //! Parameters: `keys` (5), `expires` ("1s", after which the broker aborts), `tombstones` ("2s", for
 //! which they stay), `segment` ("100ms"), `idempotent` (0, percent of the operations),
 //! `fetch_bytes` (10000), `by_record` (0, percent of the fetches after which the reader continues
-//! behind the last record instead of the last batch, as kafkajs does).
+//! behind the last record instead of the last batch, as kafkajs does). With `retention`,
+//! `retention_bytes` or `trims`, old records are deleted too ([`Limits`]).
+
+mod limits;
+
+pub use limits::Limits;
 
 use super::committed::committed_records;
 use super::tenure::Tenure;
@@ -22,7 +27,7 @@ use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::census::CommittedRecord;
 use crate::ledger::groups::TRANSACTIONS;
-use crate::ledger::tables::{KeyRead, Keys, Value};
+use crate::ledger::tables::{Deletions, KeyRead, Keys, Value};
 use crate::scenario::{BadInput, Params};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::batch::{BatchBuilder, split};
@@ -31,10 +36,12 @@ use sordini_wire::message::Message;
 use sordini_wire::message::create_topics::{
     CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
 };
+use sordini_wire::message::delete_records::DeleteRecordsRequest;
 use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
 use sordini_wire::message::fetch::{FetchRequest, FetchResponse, PartitionData};
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use sordini_wire::message::list_offsets::ListOffsetsRequest;
 use sordini_wire::message::produce::ProduceRequest;
 use sordini_wire::primitive::{Reader, Records, Str, Uuid};
 use std::ops::Range;
@@ -57,6 +64,9 @@ pub const ROW: Row = Row {
              batch",
         ),
         ("fetch_bytes", "10000", "maximum bytes per fetch"),
+        ("retention", "", "retention.ms, with cleanup.policy=compact,delete"),
+        ("retention_bytes", "", "retention.bytes, with cleanup.policy=compact,delete"),
+        ("trims", "0", "percentage of operations that are DeleteRecords"),
     ],
     make,
     draw,
@@ -76,6 +86,10 @@ enum Work {
     },
     /// The log is read from its start.
     Read { floor: i64, until: Option<i64>, begun: Nanos, found: BTreeMap<u8, Value> },
+    /// The log start offset is looked up, for a read.
+    Locate,
+    /// Old records are deleted.
+    Trim,
     /// An idempotent producer sends this sequence number until it is acknowledged.
     Idempotent { producer: usize, sequence: usize },
 }
@@ -102,6 +116,9 @@ struct Table {
     idempotent_percent: u64,
     by_record_percent: u64,
     fetch_bytes: i32,
+    limits: Limits,
+    /// The offset at which the current read began.
+    read_from: i64,
     idempotent: [Idempotent; 3],
     /// Readable offsets of which the last response had batches, but no record.
     gap: Option<Range<i64>>,
@@ -129,6 +146,8 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         idempotent_percent: params.number("idempotent", 0..101)?.unwrap_or(0),
         by_record_percent: params.number("by_record", 0..101)?.unwrap_or(0),
         fetch_bytes: params.number("fetch_bytes", 1..1 << 30)?.unwrap_or(10_000) as i32,
+        limits: Limits::read(params)?,
+        read_from: 0,
         idempotent: Default::default(),
         gap: None,
         topic_there: false,
@@ -184,9 +203,15 @@ impl Load for Table {
             self.work = Some(Work::Idempotent { producer, sequence });
             return;
         }
+        if self.number > 0 && ctx.happens(self.limits.trims) {
+            self.work = Some(Work::Trim);
+            return;
+        }
         if self.number > 0 && ctx.chance.odds(1, 3) {
-            let (floor, until, begun) = (ctx.ledger.first_offset, None, ctx.now);
-            self.work = Some(Work::Read { floor, until, begun, found: BTreeMap::new() });
+            match self.limits.deletes() {
+                true => self.work = Some(Work::Locate),
+                false => self.begin_read(ctx.ledger.first_offset, ctx.now),
+            }
             return;
         }
         let batches = (0..1 + ctx.chance.below(2)).map(|_| {
@@ -233,6 +258,8 @@ impl Load for Table {
         let topic = self.topic();
         match self.work.as_mut().expect("just seen") {
             Work::Idempotent { .. } => unreachable!("sent above"),
+            Work::Locate => Some(limits::ask_start(ctx, &topic)),
+            Work::Trim => Some(patient(limits::ask_trim(ctx, &topic))),
             Work::Read { floor, .. } => {
                 let mut request = wire::fetch(&topic, 0, *floor, self.fetch_bytes, 50);
                 request.isolation_level = 1;
@@ -319,7 +346,18 @@ impl Load for Table {
                 }
                 named.error_code
             }
-            ProduceRequest::API_KEY => wire::produced(answer, asked.version)?.error_code,
+            ProduceRequest::API_KEY => {
+                let produced = wire::produced(answer, asked.version)?;
+                if produced.error_code == 0 {
+                    self.note_values(ctx, asked, produced.base_offset);
+                }
+                produced.error_code
+            }
+            ListOffsetsRequest::API_KEY => return self.located(ctx, asked, answer),
+            DeleteRecordsRequest::API_KEY => {
+                self.work = None;
+                return limits::trimmed(ctx, &self.topic(), asked, answer);
+            }
             EndTxnRequest::API_KEY => {
                 let ended: EndTxnResponse = wire::decoded(answer, asked.version)?;
                 if ended.error_code == 0 {
@@ -370,7 +408,7 @@ pub fn topic(segment_ms: i64, tombstone_ms: i64) -> String {
 
 /// The `delete.retention.ms` of such a topic.
 pub fn tombstone_ms(topic: &str) -> Option<i64> {
-    topic.strip_prefix(TRANSACTIONS)?.strip_prefix("tables-")?.split_once('-')?.1.parse().ok()
+    topic.strip_prefix(TRANSACTIONS)?.strip_prefix("tables-")?.split('-').nth(1)?.parse().ok()
 }
 
 fn id(ctx: &ClientContext<'_>) -> Str {
@@ -444,7 +482,7 @@ impl Table {
     }
 
     fn topic(&self) -> Str {
-        Str::from(topic(self.segment_ms, self.tombstone_ms))
+        Str::from(topic(self.segment_ms, self.tombstone_ms) + &self.limits.suffix())
     }
 
     fn ask_topic(&self, ctx: &mut ClientContext<'_>) -> Ask {
@@ -466,6 +504,9 @@ impl Table {
             ..Default::default()
         })
         .into();
+        if self.limits.deletes() {
+            self.limits.configure(ctx, &self.topic(), &mut request.topics[0].configs);
+        }
         ctx.ask(&request, 7, 0)
     }
 
@@ -478,6 +519,38 @@ impl Table {
     /// Whether corrupt records were read in its topic, or in its coordinator's log.
     fn is_damaged(&self, ctx: &ClientContext<'_>) -> bool {
         self.tenure.is_damaged(ctx.ledger) || ctx.ledger.is_topic_damaged(&self.topic())
+    }
+
+    fn begin_read(&mut self, floor: i64, begun: Nanos) {
+        (self.read_from, self.fetches) = (floor, 0);
+        self.work = Some(Work::Read { floor, until: None, begun, found: BTreeMap::new() });
+    }
+
+    /// The read begins at the log start offset in this response.
+    fn located(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        asked: &Asked,
+        answer: &mut Reader,
+    ) -> Result<Outcome, Failure> {
+        let response = wire::decoded(answer, asked.version)?;
+        if self.is_damaged(ctx) {
+            self.work = None;
+            return Ok(Outcome::Unknown(0));
+        }
+        let start = self.limits.start(ctx, &self.topic(), asked, &response)?;
+        Ok(start.map(|start| self.begin_read(start, ctx.now)).err().unwrap_or(Outcome::Step))
+    }
+
+    /// The batch that was sent last is at this offset.
+    fn note_values(&self, ctx: &mut ClientContext<'_>, asked: &Asked, base: i64) {
+        if let (Some(Work::Write { batches, sent, .. }), true) = (&self.work, self.limits.deletes())
+        {
+            let (client, placed) = (ctx.client, batches[*sent - 1].iter().zip(base..));
+            let values =
+                placed.filter_map(|((_, value), at)| Some(((client, (*value)?), (at, asked.at))));
+            limits::deletions(ctx, &self.topic()).values.extend(values);
+        }
     }
 
     /// The transaction ended as it was asked to.
@@ -516,6 +589,10 @@ impl Table {
         let (from, gap) = (*floor, self.gap.take());
         match data.error_code {
             0 => {}
+            1 if self.limits.deletes() => {
+                self.work = Some(Work::Locate);
+                return Ok(Outcome::Step);
+            }
             code if ctx.is_passing(asked, code) => return Ok(Outcome::Unknown(code)),
             code => return Err(wrong(format!("a fetch from offset {floor} was rejected: {code}"))),
         }
@@ -554,9 +631,12 @@ impl Table {
             && causes.compacted_at.max(Some(causes.failover_at)) >= Some(*begun)
             && took_ms + ctx.ledger.ahead_ms + ctx.ledger.behind_ms >= self.tombstone_ms;
         let (client, mut reads) = (ctx.client, Vec::new());
-        for (key, may) in keys(ctx, &topic) {
+        let (ledger, none) = (&mut *ctx.ledger, Deletions::default());
+        let deletions = ledger.table_deletions.get(&*topic).unwrap_or(&none);
+        for (key, may) in ledger.table_keys.entry((topic.to_string(), client)).or_default() {
             let found = found.get(key).copied().flatten();
-            reads.push(KeyRead { key: (client, *key), may: may.clone(), found, was_slow });
+            let visible = deletions.visible(client, may, self.read_from);
+            reads.push(KeyRead { key: (client, *key), may: visible, found, was_slow });
             if !was_slow {
                 *may = BTreeSet::from([found]); // nothing else may be found from now on
             }

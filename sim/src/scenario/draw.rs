@@ -27,7 +27,11 @@ pub fn draw(seed: u64) -> Scenario {
         .unwrap_or_else(|e| panic!("the swarm draws scenarios that can be read: {e}\n{text}"))
 }
 
-fn text(seed: u64) -> String {
+pub(super) fn text(seed: u64) -> String {
+    super::reach::aim(seed, &unaimed(seed))
+}
+
+fn unaimed(seed: u64) -> String {
     let mut chance = Chance::of(seed, Entity::World, Purpose::Scenario);
     let shape = &mut Shape::draw(seed, &mut chance);
     let focus = Focus::draw(&mut chance, shape);
@@ -88,6 +92,7 @@ fn text(seed: u64) -> String {
     queues::draw(seed, &mut out, shape);
     recycling::draw(seed, &mut out, shape);
     tiering::draw(seed, &mut out, shape);
+    super::together::draw(seed, &mut out, shape);
     replays::draw(seed, &mut out);
     out
 }

@@ -6,6 +6,7 @@
 
 mod clusters;
 mod single_nodes;
+mod tiered;
 
 use super::shape::Shape;
 use crate::chance::Chance;
@@ -36,6 +37,8 @@ impl Focus {
         } else if !shape.is_cluster() && chance.odds(1, 5) {
             // A share of its own, which new focuses do not dilute.
             &single_nodes::DIRECT_WRITES
+        } else if chance.odds(1, 20) {
+            if shape.is_cluster() { &tiered::STALE_START } else { &tiered::BOTH_TIERS }
         } else {
             return None;
         };

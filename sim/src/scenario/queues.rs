@@ -44,7 +44,7 @@ pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
 }
 
 /// A load with its clients and their rate.
-fn add(chance: &mut Chance, out: &mut String, kind: &str, (clients, rate): (u64, u64)) {
+pub(super) fn add(chance: &mut Chance, out: &mut String, kind: &str, (clients, rate): (u64, u64)) {
     let row = LOADS.iter().find(|row| row.name == kind).expect("it is in the table");
     let (timeout, own) = (*chance.pick(&["200ms", "500ms", "2s"]), (row.draw)(chance));
     let _ = write!(

@@ -46,7 +46,7 @@ fn mistakes_are_named_with_file_line_and_what_was_expected() {
     mistake(
         "times = 2",
         "tines = 2",
-        "x.toml:13: fault: unknown key tines; valid keys: kind, where, while, when, stream, on, mend, times, torn",
+        "x.toml:13: fault: unknown key tines; valid keys: kind, where, while, anyway, when, stream, on, mend, times, torn",
     );
     mistake(
         "rate = \"50/s\"",

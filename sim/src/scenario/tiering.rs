@@ -4,6 +4,7 @@
 
 use super::draw::{own, write_fault};
 use super::shape::Shape;
+use super::together::replace_key;
 use crate::chance::{Chance, Entity, Purpose};
 use crate::load::LOADS;
 use crate::store::objects::Kind;
@@ -22,7 +23,7 @@ pub(super) const DRAWN_HERE: &[&str] = &[
 ];
 /// The marks that only tiered runs reach.
 pub(super) const MARKS: &[&str] =
-    &["ChunkDeleted", "ChunkUploaded", "CutTaken", "SegmentsOffloaded"];
+    &["ChunkDeleted", "ChunkUploaded", "CutTaken", "SegmentsOffloaded", "StartRaised"];
 
 /// Seeds with this bit are tiered, unless they have a focus; over a quarter of the others are.
 const ALWAYS_TIERED: u64 = 1 << 59;
@@ -76,9 +77,51 @@ pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
         );
     }
     lasting_faults(chance, out, shape);
+    if chance.odds(1, 4) {
+        size_retention(chance, out, shape);
+    }
+    if shape.nodes > 2 && shape.replicas > 1 && chance.odds(1, 6) {
+        stale_starts(chance, out, shape);
+    }
     if !shape.is_destructive {
         restore(chance, out, has_points);
     }
+}
+
+/// `retention.bytes`, mostly with a local tail that is as long as the log.
+fn size_retention(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    let scale = if shape.is_small { 1 } else { 10 };
+    replace_key(out, "log.retention.bytes", chance.pick(&[3000, 6000]) * scale);
+    replace_key(out, "log.retention.check.interval.ms", 100);
+    if chance.odds(2, 3) {
+        for local in ["bytes", "time", "nothing"] {
+            *out = out.replacen(&format!("\nlocal = \"{local}\""), "\nlocal = \"all\"", 1);
+        }
+    }
+    *out += "[[load]]\nkind = \"produce\"\nrate = \"40/s\"\nbackoff = \"20ms\"\n\
+             [[load]]\nkind = \"consume\"\nrate = \"10/s\"\nbackoff = \"20ms\"\n";
+}
+
+/// One node's metadata lag while records are deleted, and a leader then stops.
+fn stale_starts(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    for (kind, own) in [("delete_records", "most = 3\nlists = true\n"), ("seek", "")] {
+        let _ = write!(
+            out,
+            "[[load]]\nkind = \"{kind}\"\nrate = \"30/s\"\ntimeout = \"300ms\"\n\
+             backoff = \"5ms\"\n{own}"
+        );
+    }
+    let (lagging, at) = (1 + chance.below(shape.nodes - 1), 1000 + chance.below(1000));
+    let _ = write!(
+        out,
+        "[[fault]]\nkind = \"peer_link\"\nwhere = \"node {lagging}\"\npeer = \"controller\"\n\
+         shape = \"pair\"\neffect = \"stall\"\nway = \"in\"\nconnection = \"records\"\n\
+         when = \"{at}ms\"\nmend = \"1s..2s\"\n\
+         [[fault]]\nkind = \"process_stop\"\nwhere = \"node {}\"\non = \"StartRaised\"\n\
+         when = \"{}ms\"\nmend = \"200ms..1s\"\n",
+        if lagging > 1 { lagging - 1 } else { 2 },
+        at + 300
+    );
 }
 
 /// Returns whether the run takes any.

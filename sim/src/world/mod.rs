@@ -47,6 +47,7 @@
 //!
 //! A world is `Clone`: it can be forked at any event.
 
+pub mod aims;
 mod audit;
 mod auditor;
 mod availability;

@@ -37,6 +37,7 @@ pub struct Replicas {
     /// The same for replicas that have been replaced, whose votes may still be in transit.
     former: BTreeMap<(LogId, ReplicaId), Disk>,
     sets: sets::Sets,
+    voters: copies::Voters,
     /// How many of the world's facts were looked at.
     facts_seen: usize,
     /// The most that any replica of a log on a node has had durably.
@@ -185,6 +186,8 @@ impl World {
                 let running = nodes.iter().filter(|node| is_calm && node.listening);
                 sets::Unclean { running: running.map(|node| node.id).collect() }
             });
+            let Configuration { version, voters, .. } = &replica.hard().configuration;
+            replicas.voters.observe(*log, *version, voters.len(), replica.speaks(), self.now);
             if let Err((check, what)) = replicas.sets.observe(*log, replica, unclean, looks) {
                 return broken(check, partition, what);
             }

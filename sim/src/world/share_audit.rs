@@ -115,7 +115,7 @@ impl World {
                     let (hidden, mut deliverable): (Vec<_>, Vec<_>) =
                         records.into_iter().partition(hides);
                     if self.scenario.cluster && tables::tombstone_ms(&log.0).is_some() {
-                        self.drop_obsolete(&mut deliverable);
+                        self.drop_obsolete(&log.0, &mut deliverable);
                     }
                     let offsets =
                         |all: Vec<(Record, bool)>| all.iter().map(|r| r.0.offset).collect();
@@ -141,13 +141,18 @@ impl World {
     }
 
     /// Replicas compact at their own pace, so an earlier leader may have lacked records that the
-    /// last one still has.
-    fn drop_obsolete(&mut self, records: &mut Vec<(Record, bool)>) {
-        let committed = records.iter().filter(|(_, is_aborted)| !is_aborted);
-        let latest: BTreeMap<_, _> = committed.map(|(r, _)| (r.key.clone(), r.offset)).collect();
-        records.retain(|(record, _)| {
-            let is_live = latest.get(&record.key) == Some(&record.offset) && record.value.is_some();
-            !self.ledger.tolerates("a record that another replica may have compacted", !is_live)
+    /// last one still has. No replica goes beyond the clean point that the metadata have decided.
+    fn drop_obsolete(&mut self, topic: &str, records: &mut Vec<(Record, bool)>) {
+        let topics = self.nodes.iter().filter_map(|n| n.shard.node().metadata().topic(topic));
+        let points = topics.filter_map(|topic| Some(topic.partition(0)?.compaction.point));
+        let point = points.max_by_key(|point| point.through).unwrap_or_default();
+        let (through, horizon) = (point.through.wire(), point.horizon.wire());
+        let cleaned = records.iter().filter(|(r, is_aborted)| !is_aborted && r.offset < through);
+        let latest: BTreeMap<_, _> = cleaned.map(|(r, _)| (r.key.clone(), r.offset)).collect();
+        records.retain(|(Record { key, value, offset, .. }, _)| {
+            let is_obsolete = *offset < through && latest.get(key) != Some(offset)
+                || *offset < horizon && value.is_none();
+            !self.ledger.tolerates("a record that another replica may have compacted", is_obsolete)
         });
     }
 

@@ -2,8 +2,8 @@
 
 use super::{Actor, Kind, World, WorldEvent};
 use crate::chance::{Chance, Entity, Purpose};
-use crate::fault::Hit;
 use crate::fault::target::{Target, Trigger};
+use crate::fault::{Hit, Moment, Strike};
 use crate::marks::{MarkSet, Marks};
 use sordini_core::metadata::is_internal;
 use sordini_core::partition::Partition;
@@ -12,21 +12,41 @@ use sordini_marks::Mark;
 use std::sync::Arc;
 
 impl World {
-    /// A strike is due. An aimed one waits until some node fits.
+    /// A strike is due. An aimed one waits until some node fits, and may be due again when it has
+    /// waited long enough.
     pub(super) fn strike_due(&mut self, n: u32) {
-        let strike = &self.strikes[n as usize];
-        let (spec, count) = (&self.scenario.faults[strike.spec], self.scenario.nodes);
+        let scenario = Arc::clone(&self.scenario);
+        let Strike { spec, node: drawn, moment, .. } = self.strikes[n as usize];
+        let (spec, count) = (&scenario.faults[spec], scenario.nodes);
         if !spec.is_aimed() {
-            return self.strike(n, strike.node);
+            return self.strike(n, drawn);
         }
-        if spec.marks.is_some() {
-            return self.aimed.push(n);
+        let target = |world: &World, trigger| {
+            let mut nodes = (0..count).map(|step| (drawn + step) % count);
+            nodes.find(|id| world.is_target(*id, &spec.target, trigger))
+        };
+        if moment != Moment::Unsought {
+            if self.aimed.contains(&n) {
+                self.strike_as(Moment::Missed, n, target(self, None).unwrap_or(drawn));
+            }
+        } else if spec.marks.is_none()
+            && let Some(node) = target(self, spec.trigger)
+        {
+            self.strike_as(Moment::Found, n, node);
+        } else {
+            self.strikes[n as usize].moment = Moment::Awaited;
+            self.aimed.push(n);
+            if spec.anyway {
+                let at = self.now + scenario.span.saturating_sub(self.now) / 4 * 3;
+                self.heap.push(at, WorldEvent::Strike { n });
+            }
         }
-        let mut nodes = (0..count).map(|step| (strike.node + step) % count);
-        match nodes.find(|id| self.is_target(*id, &spec.target, spec.trigger)) {
-            Some(node) => self.strike(n, node),
-            None => self.aimed.push(n),
-        }
+    }
+
+    fn strike_as(&mut self, moment: Moment, n: u32, node: u32) {
+        self.aimed.retain(|other| *other != n);
+        self.strikes[n as usize].moment = moment;
+        self.strike(n, node);
     }
 
     /// The marks that a node has reached in its turn; `before` are the world's own until then.
@@ -51,9 +71,8 @@ impl World {
             spec.marks.is_none_or(|marks| marks.overlaps(reached))
                 && self.is_target(node, &spec.target, spec.trigger)
         };
-        if let Some(index) = self.aimed.iter().position(fits) {
-            let n = self.aimed.remove(index);
-            self.strike(n, node);
+        if let Some(n) = self.aimed.iter().copied().find(fits) {
+            self.strike_as(Moment::Found, n, node);
         }
     }
 

@@ -151,3 +151,22 @@ fn a_record_that_goes_by_a_limit_that_no_longer_holds_is_seen() {
     assert_eq!(gone(900, 999), ["retention"], "reset before they were sent");
     assert_eq!(gone(1101, 1200), ["retention"], "set when they were gone already");
 }
+
+#[test]
+fn only_unacknowledged_batches_of_the_same_partition_excuse_a_deletion() {
+    // Record 1 is gone with 200 bytes behind it; another batch of 100 was sent `sends` times.
+    let gone = |part: Part, sends: usize, bytes| {
+        let (mut ledger, mut views) = history();
+        (ledger.is_cluster, ledger.retention.bytes, ledger.tally.unknown) = (true, Some(bytes), 50);
+        (1..4).for_each(|n| ledger.weigh(id(n), 100));
+        let unknown = ledger.send(2, part, false);
+        (0..sends).for_each(|_| ledger.weigh(unknown, 100));
+        ledger.told_start(PART, Known::default(), 1, 2000).expect("anything may expire");
+        cut(views.get_mut(&PART).expect("it is there"));
+        (ROW.check)(&ledger, &views, &mut Looks::default()).is_ok()
+    };
+    assert!(gone(PART, 1, 300) && !gone(PART, 1, 301));
+    assert!(gone(PART, 2, 400) && !gone(PART, 2, 401));
+    let other = Part { partition: PART.partition + 1, ..PART };
+    assert!(gone(other, 1, 200) && !gone(other, 1, 201));
+}

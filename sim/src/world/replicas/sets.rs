@@ -13,8 +13,6 @@ use sordini_raft::consensus::{Configuration, Epoch, Offset, Replica, ReplicaId};
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sets {
     versions: BTreeMap<(LogId, u64), Configuration>,
-    /// The fewest voters that each log has had. A committed version counts before it is stored.
-    fewest_voters: BTreeMap<LogId, usize>,
     /// Of logs with unclean elections: how far each replica came in each version.
     reached: BTreeMap<(LogId, u64, ReplicaId), (Epoch, Offset)>,
     /// The nodes that were running when each version of such a log was decided.
@@ -28,11 +26,6 @@ pub(super) struct Unclean {
 }
 
 impl Sets {
-    /// The fewest voters that a log has had.
-    pub fn fewest_voters(&self, log: LogId) -> Option<usize> {
-        self.fewest_voters.get(&log).copied()
-    }
-
     /// A controller has proposed this version. If that is lost, another may propose it again.
     pub fn decided(&mut self, log: LogId, version: u64, running: &BTreeSet<u32>) {
         let known = self.witnesses.entry((log, version)).or_insert_with(|| running.clone());
@@ -46,10 +39,6 @@ impl Sets {
         unclean: Option<Unclean>,
         looks: &mut AllLooks,
     ) -> Result<(), Broken> {
-        let voters = replica.hard().configuration.voters.len();
-        if voters > 0 && self.fewest_voters(log).is_none_or(|fewest| voters < fewest) {
-            self.fewest_voters.insert(log, voters);
-        }
         let set = &replica.durable().configuration;
         if set.version == 0 {
             return Ok(());

@@ -1,0 +1,317 @@
+//! How often the swarm draws each pair of features. This needs only the scenarios, and no runs.
+//!
+//! A feature is a workload, a fault, a tool, a setting, or something that happens to a topic. Two
+//! of the last kind count only on the same topic.
+
+use super::draw::text;
+use super::sections::{Section, sections};
+use super::shape::{DESTRUCTIVE, EXCLUSIONS, Runs};
+use crate::fault::FAULTS;
+use crate::load::LOADS;
+use sordini_btree::BTreeMap;
+use std::fmt::Write;
+
+/// A pair is rare if fewer than one run in so many has it.
+const RARE_ONE_IN: u64 = 2000;
+
+const ONE_NODE: &str = "one node";
+const TWO_NODES: &str = "two nodes";
+const ONE_REPLICA: &str = "one replica";
+const LAST_EPOCHS: &str = "last leader epochs";
+
+/// Settings, and the text by which they are found.
+const SETTINGS: &[(&str, &str)] = &[
+    (TWO_NODES, "\nnodes = 2\n"),
+    ("five nodes", "\nnodes = 5\n"),
+    (ONE_REPLICA, "\nreplicas = 1\n"),
+    ("min.insync.replicas", "\"min.insync.replicas\""),
+    ("follower fetching", "\"replica.selector.class\""),
+    ("relaxed flush", "\"log.flush\""),
+    ("authorizer", "\"authorizer.class.name\""),
+    ("feature level 1", "\"feature.level.max\""),
+    ("expiring IDs", "\"producer.id.expiration.ms\""),
+    ("scrubbing", "\"log.scrub.interval.ms\""),
+    ("recycled files", "\nrecycle_ms = "),
+    ("validation on workers", "\ncheck_ns_max = 1\n"),
+    ("high offsets", "\nfirst_offset = "),
+    ("last producer epochs", "\nfirst_producer_epoch = "),
+    (LAST_EPOCHS, "\nfirst_leader_epoch = 214"),
+];
+const TOPOLOGIES: &[&str] = &[ONE_NODE, TWO_NODES, "five nodes"];
+const OF_CLUSTERS: &[&str] =
+    &[TWO_NODES, "five nodes", ONE_REPLICA, "min.insync.replicas", "follower fetching"];
+const TOOLS: &[&str] =
+    &["tool backup", "tool backup_data", "tool bucket", "tool import", "tool restore"];
+
+const COMPACTED: &str = "topic compacted";
+const BY_TIME: &str = "topic retention.ms";
+const BY_SIZE: &str = "topic retention.bytes";
+const TRIMMED: &str = "topic DeleteRecords";
+const TIERED: &str = "topic tiered";
+const TRANSACTIONAL: &str = "topic transactional";
+const SHARED: &str = "topic shared";
+const OF_TOPICS: &[&str] = &[COMPACTED, BY_TIME, BY_SIZE, TRIMMED, TIERED, TRANSACTIONAL, SHARED];
+
+/// No feature of the first list comes with another of the second, besides [`EXCLUSIONS`].
+const CONFLICTS: &[(&[&str], &[&str], &str)] = &[
+    (TOPOLOGIES, TOPOLOGIES, "a run has one number of nodes"),
+    (
+        &[ONE_NODE, "tool backup_data"],
+        OF_CLUSTERS,
+        "the first has one broker, the second a cluster",
+    ),
+    (
+        &[ONE_NODE, "tool backup_data"],
+        &["scrubbing"],
+        "scrubbing is drawn for the repairs of clusters",
+    ),
+    (TOOLS, TOOLS, "a run ends with one tool"),
+    (TOOLS, DESTRUCTIVE, "a tool's phase injects its own damage, and must know all that there is"),
+    (&[COMPACTED], &[TIERED], "the broker refuses to tier a compacted topic"),
+];
+
+/// The counts of some seeds.
+#[derive(Clone, Debug)]
+pub struct Pairs {
+    names: Vec<&'static str>,
+    index: BTreeMap<&'static str, usize>,
+    /// By the higher index and the lower one. The diagonal has each feature alone.
+    counts: Vec<Vec<u64>>,
+    runs: u64,
+}
+
+/// Two features, and how many runs have both.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Pair {
+    /// Their names.
+    pub names: [&'static str; 2],
+    /// The runs.
+    pub count: u64,
+    /// Why no run can have both, if that is so.
+    pub impossible: Option<&'static str>,
+}
+
+impl Default for Pairs {
+    fn default() -> Pairs {
+        let mut names = vec![ONE_NODE];
+        names.extend(SETTINGS.iter().map(|(name, _)| name).chain(OF_TOPICS).chain(TOOLS));
+        names.extend(LOADS.iter().map(|row| row.name).chain(FAULTS.iter().map(|row| row.name)));
+        let index = names.iter().copied().zip(0..).collect();
+        let counts = (1..=names.len()).map(|len| vec![0; len]).collect();
+        Pairs { names, index, counts, runs: 0 }
+    }
+}
+
+impl Pairs {
+    /// Counts the scenario of a seed.
+    pub fn add(&mut self, seed: u64) {
+        self.add_text(&text(seed));
+    }
+
+    fn add_text(&mut self, text: &str) {
+        let all: Vec<Section<'_>> = sections(text).collect();
+        let kinds =
+            all.iter().filter(|s| s.is_load() || s.is_fault()).filter_map(|s| s.get("kind"));
+        let mut names: Vec<&str> = kinds.collect();
+        names.extend(all[0].get("cluster").is_none().then_some(ONE_NODE));
+        names
+            .extend(SETTINGS.iter().filter(|(_, sign)| text.contains(sign)).map(|(name, _)| *name));
+        let is_drawn = |tool: &&str| tool.strip_prefix("tool ") == all[0].get("tool");
+        names.extend(TOOLS.iter().copied().filter(is_drawn));
+        let topics = topics(text, &all);
+        names.extend(topics.iter().flatten().copied());
+        let mut found: Vec<usize> = names.iter().map(|name| self.index[*name]).collect();
+        found.sort_unstable();
+        found.dedup();
+        let of_topics = self.index[COMPACTED]..=self.index[SHARED];
+        for (n, &high) in found.iter().enumerate() {
+            for &low in &found[..=n] {
+                let has_both = |topic: &Vec<&str>| {
+                    topic.contains(&self.names[low]) && topic.contains(&self.names[high])
+                };
+                let is_apart = of_topics.contains(&low)
+                    && of_topics.contains(&high)
+                    && !topics.iter().any(has_both);
+                self.counts[high][low] += u64::from(!is_apart);
+            }
+        }
+        self.runs += 1;
+    }
+
+    /// The names of all features.
+    pub fn features(&self) -> &[&'static str] {
+        &self.names
+    }
+
+    /// Every pair of two different features.
+    pub fn all(&self) -> impl Iterator<Item = Pair> {
+        (0..self.names.len()).flat_map(move |high| (0..high).map(move |low| self.pair(low, high)))
+    }
+
+    fn pair(&self, a: usize, b: usize) -> Pair {
+        let names @ [one, other] = [self.names[a], self.names[b]];
+        let impossible = conflict(one, other).or_else(|| conflict(other, one)).filter(|_| a != b);
+        Pair { names, count: self.counts[a.max(b)][a.min(b)], impossible }
+    }
+
+    /// The matrix, and the impossible, rare and empty pairs: all, or those of some features.
+    pub fn show(&self, only: &[String]) -> String {
+        let is_wanted = |name: &str| only.is_empty() || only.iter().any(|wanted| wanted == name);
+        let mut out = self.matrix(is_wanted);
+        let mut pairs: Vec<Pair> =
+            self.all().filter(|p| p.names.into_iter().any(is_wanted)).collect();
+        let mut reasons: BTreeMap<&str, BTreeMap<&str, Vec<&str>>> = BTreeMap::new();
+        for Pair { names: [a, b], impossible, .. } in &pairs {
+            if let Some(why) = *impossible {
+                reasons.entry(why).or_default().entry(*a).or_default().push(*b);
+            }
+        }
+        for (why, rows) in reasons {
+            let _ = writeln!(out, "\nimpossible: {why}");
+            for (name, others) in rows {
+                let _ = writeln!(out, "  {name} + {}", others.join(", "));
+            }
+        }
+        let total = pairs.len();
+        pairs.retain(|pair| pair.impossible.is_none());
+        pairs.sort_by_key(|pair| std::cmp::Reverse(pair.count));
+        let possible = pairs.len();
+        pairs.retain(|pair| pair.count * RARE_ONE_IN < self.runs);
+        let (empty, rare): (Vec<Pair>, Vec<Pair>) = pairs.into_iter().partition(|p| p.count == 0);
+        for (heading, some) in [("rare", &rare), ("empty", &empty)] {
+            if !some.is_empty() {
+                let _ = writeln!(out, "\n{heading}:");
+            }
+            for Pair { names: [a, b], count, .. } in some {
+                let _ = writeln!(out, "{count:>6}  {a} + {b}");
+            }
+        }
+        let _ = writeln!(
+            out,
+            "\n{total} pairs in {} scenarios: {} impossible, {} empty, {} rare (fewer than one in \
+             {RARE_ONE_IN})",
+            self.runs,
+            total - possible,
+            empty.len(),
+            rare.len()
+        );
+        out
+    }
+
+    fn matrix(&self, is_wanted: impl Fn(&str) -> bool) -> String {
+        let mut out =
+            "Scenarios with two features. A cell has the number of digits of their count, \
+                       . for none, and x if they are impossible.\n\n"
+                .to_owned();
+        let width = self.names.iter().map(|name| name.len()).max().unwrap_or(0);
+        let ruler: String = (0..self.names.len()).step_by(10).map(|n| format!("{n:<10}")).collect();
+        let _ = writeln!(out, "    {:width$} {:>6}  {}", "FEATURE", "ALONE", ruler.trim_end());
+        for (row, name) in self.names.iter().enumerate().filter(|(_, name)| is_wanted(name)) {
+            let cell = |column| match self.pair(row, column) {
+                Pair { count: 0, impossible: Some(_), .. } => 'x',
+                Pair { count: 0, .. } => '.',
+                Pair { count, .. } => char::from(b'1' + count.ilog10().min(8) as u8),
+            };
+            let cells: String = (0..self.names.len()).map(cell).collect();
+            let _ = writeln!(out, "{row:>3} {name:width$} {:>6}  {cells}", self.counts[row][row]);
+        }
+        out
+    }
+}
+
+/// Why `a` does not come with `b`. The reverse is another question.
+fn conflict(a: &str, b: &str) -> Option<&'static str> {
+    let own = CONFLICTS.iter().find(|(one, other, _)| one.contains(&a) && other.contains(&b));
+    let excluded = || EXCLUSIONS.iter().find(|row| row.names.contains(&a) && implies(b, row.runs));
+    own.map(|(.., why)| *why).or_else(|| excluded().map(|row| row.reason))
+}
+
+/// Whether every run with a feature is among these.
+fn implies(name: &str, runs: Runs) -> bool {
+    let is_excluded =
+        |from| EXCLUSIONS.iter().any(|row| row.runs == from && row.names.contains(&name));
+    match runs {
+        Runs::SingleNodes => {
+            [ONE_NODE, "tool backup_data"].contains(&name) || is_excluded(Runs::Clusters)
+        }
+        Runs::Clusters => OF_CLUSTERS.contains(&name) || is_excluded(Runs::SingleNodes),
+        Runs::Destructive => DESTRUCTIVE.contains(&name),
+        Runs::FewReplicas | Runs::NoSurvivor => [TWO_NODES, ONE_REPLICA].contains(&name),
+        Runs::LastEpochs => name == LAST_EPOCHS,
+        other => other == Runs::All,
+    }
+}
+
+/// The features of the first topic, and of those that workloads create.
+fn topics(text: &str, all: &[Section<'_>]) -> Vec<Vec<&'static str>> {
+    let loads = || all.iter().copied().filter(|section| section.is_load());
+    let has = |kind| loads().any(|load| load.get("kind") == Some(kind));
+    let is_source = |sign: &str| loads().filter_map(|l| l.get("sources")).any(|s| s.contains(sign));
+    let some = |features: &[(&'static str, bool)]| -> Vec<&'static str> {
+        features.iter().filter(|(_, is_there)| *is_there).map(|(name, _)| *name).collect()
+    };
+    let is_tiered = has("tiering");
+    let first = some(&[
+        (BY_TIME, text.contains("\"log.retention.ms\"")),
+        (BY_SIZE, text.contains("\"log.retention.bytes\"")),
+        (TRIMMED, has("delete_records")),
+        (TIERED, is_tiered),
+        (SHARED, has("share")),
+    ]);
+    let own = loads().filter_map(|load| {
+        let kind =
+            load.get("kind").filter(|k| ["pipelined", "tables", "transactions"].contains(k))?;
+        let (by_time, by_size) = (load.get("retention").is_some(), load.get("retention_bytes"));
+        let trims = load.get("trims").map_or(kind == "pipelined", |percent| percent != "0");
+        let is_shared = match kind {
+            "tables" if load.get("trims").is_some() => is_source("tables-50-0-"),
+            "tables" => load.get("segment") == Some("50ms") && is_source("tables-50-0"),
+            _ => load.get("partitions") == Some("1") && is_source("transactions-1"),
+        };
+        Some(some(&[
+            (COMPACTED, kind == "tables"),
+            (BY_TIME, by_time),
+            (BY_SIZE, by_size.is_some()),
+            (TRIMMED, trims),
+            (TIERED, is_tiered && kind != "tables"),
+            (TRANSACTIONAL, true),
+            (SHARED, is_shared),
+        ]))
+    });
+    std::iter::once(first).chain(own).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_possible_pair_is_drawn_and_no_impossible_one() {
+        let is_wrong = |pair: &Pair| (pair.count == 0) != pair.impossible.is_some();
+        let mut pairs = Pairs::default();
+        // More seeds only if a rare pair needs them, so that a change of the draws is not to blame.
+        for round in 0..20 {
+            (round * 5000..(round + 1) * 5000).for_each(|seed| pairs.add(seed));
+            if pairs.all().all(|pair| pair.count > 0 || pair.impossible.is_some()) {
+                break;
+            }
+        }
+        let wrong: Vec<Pair> = pairs.all().filter(is_wrong).collect();
+        assert!(wrong.is_empty(), "draw these together, or correct CONFLICTS: {wrong:#?}");
+    }
+
+    #[test]
+    fn features_of_topics_count_only_on_the_same_topic() {
+        let count = |table: &str, names: [&str; 2]| {
+            let mut pairs = Pairs::default();
+            pairs.add_text(&format!(
+                "title = \"x\"\n[broker]\n\"log.retention.ms\" = 1\n[[load]]\nkind = \"tables\"\n{table}"
+            ));
+            pairs.all().find(|pair| pair.names == names).expect("both are features").count
+        };
+        assert_eq!(count("", [COMPACTED, BY_TIME]), 0);
+        assert_eq!(count("", [BY_TIME, "tables"]), 1);
+        assert_eq!(count("retention = \"1s\"\n", [COMPACTED, BY_TIME]), 1);
+    }
+}

@@ -1,0 +1,222 @@
+//! Aims the faults of a drawn scenario at moments that its workloads and settings can reach.
+//!
+//! The draws choose roles, triggers and marks without looking at the rest of the scenario, so many
+//! faults would wait for ever. This pass replaces those aims, and lets a fault whose moment still
+//! does not come strike anyway.
+
+use super::sections::{Section, sections};
+use super::shape::DESTRUCTIVE;
+use crate::chance::{Chance, Entity, Purpose};
+use crate::fault::target::Trigger;
+use std::fmt::Write;
+
+/// Something in a scenario.
+#[derive(Clone, Copy)]
+enum Need {
+    /// One of these workloads or faults.
+    Kind(&'static [&'static str]),
+    /// This text.
+    Text(&'static str),
+    /// The absence of this text.
+    Without(&'static str),
+    /// One of these.
+    Any(&'static [Need]),
+}
+use Need::{Any, Kind, Text, Without};
+
+const CLUSTER: Need = Text("cluster = true");
+const TINY: Need = Text("size = \"tiny\"");
+const WORKERS: Need = Text("check_ns_max = 1\n");
+const DAMAGE: Need = Kind(DESTRUCTIVE);
+const NO_SPACE: Need = Kind(&["disk_full", "no_inodes"]);
+const TABLES: Need = Kind(&["tables"]);
+const TRANSACTIONS: Need =
+    Kind(&["exactly_once", "new_topics", "old_epochs", "pipelined", "tables", "transactions"]);
+const GROUPS: Need = Kind(&[
+    "consumer_groups",
+    "exactly_once",
+    "groups",
+    "new_topics",
+    "resubscribe",
+    "share",
+    "streams",
+]);
+const DELETED_TOPICS: Need = Kind(&["new_topics", "recreate", "topics"]);
+const DELETED_REPLICAS: Need = Any(&[DELETED_TOPICS, Kind(&["moves", "operator"])]);
+const METADATA_CHANGES: Need = Any(&[
+    DELETED_REPLICAS,
+    Kind(&["access", "configs", "producer_ids", "rights", "tables", "tiering", "tokens"]),
+]);
+const READERS: Need = Kind(&["consume", "poll", "seek", "share", "tables", "transactions"]);
+const RETENTION: Need = Any(&[
+    Text("log.retention.ms"),
+    Text("log.retention.bytes"),
+    Text("\nretention"),
+    Kind(&["configs"]),
+]);
+const DELETIONS: Need = Any(&[RETENTION, Kind(&["delete_records", "pipelined"])]);
+const POINTS: Need = Without("\"remote.log.recovery.points\" = 0");
+
+/// Marks, and all that they need. Any run can reach the others.
+const MARKS: &[(&str, &[Need])] = &[
+    ("AbortedFiled", &[TRANSACTIONS, Text("aborted_filed_min")]),
+    ("AbortedRebuilt", &[TRANSACTIONS, Text("aborted_filed_min"), DAMAGE]),
+    ("AppendQueued", &[CLUSTER, Text("replication_bytes_max")]),
+    ("BacklogFull CacheHeld GroupQueued RequestStalled", &[TINY]),
+    ("BatchAway BatchQueued WorkersBusy", &[WORKERS]),
+    ("BlockByBlock GroupLost HardStateLost MarkedFaulty OwnerLost", &[DAMAGE]),
+    ("RottenTailCut StartRefused SuspicionOutlived", &[DAMAGE]),
+    ("ChangeResumed DirRemoved PieceOutlived RemovalResumed ReplicaDeleted", &[DELETED_REPLICAS]),
+    ("ChunkDeleted", &[Any(&[POINTS, DELETIONS])]),
+    ("ChunkUploaded", &[Kind(&["tiering"])]),
+    ("ClockDoubted", &[Kind(&["clock_step"])]),
+    ("CutTaken", &[POINTS]),
+    ("DeadLettersSent", &[Text("\ndead_letters = true")]),
+    ("Deposed Elected LeaderResigned LogRested LogTruncated LogWoken", &[CLUSTER]),
+    ("StateGiven TransferTimedOut", &[CLUSTER]),
+    ("DirectWriteBegun HeldForJournal StraightUnderLoad WentStraight", &[TINY]),
+    ("GroupRefused ReadOnly SegmentRefused WriteRefused", &[NO_SPACE]),
+    ("Mended", &[CLUSTER, DAMAGE]),
+    ("MessageAstray", &[Text("messages_astray"), Any(&[TRANSACTIONS, Kind(&["share"])])]),
+    ("Recompressed", &[Kind(&["configs"])]),
+    ("SegmentsExpired", &[RETENTION]),
+    ("SegmentsOffloaded", &[Without("local = \"all\"")]),
+    ("ShareWriteSent", &[Kind(&["share"])]),
+    ("StartRaised", &[Kind(&["tiering"]), DELETIONS]),
+    ("UncleanlyElected", &[Kind(&["unclean"])]),
+    ("WorkOutdated", &[WORKERS, Kind(&["configs", "tiering"])]),
+    ("WorkOutlived", &[WORKERS, DELETED_REPLICAS]),
+    ("ZombieFenced", &[Kind(&["old_epochs", "zombie"])]),
+];
+
+/// Marks that recur in most runs with what they need.
+const RECURRING: &[&str] = &[
+    "BatchAway",
+    "CacheHeld",
+    "Checkpointed",
+    "ChunkUploaded",
+    "Deposed",
+    "Elected",
+    "RingWrapped",
+    "SegmentDropped",
+    "SegmentSynced",
+    "ShareWriteSent",
+];
+
+struct Reach<'a> {
+    text: &'a str,
+    kinds: Vec<&'a str>,
+}
+
+/// The scenario with its aims corrected.
+pub(super) fn aim(seed: u64, text: &str) -> String {
+    let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX), Purpose::Moments);
+    let reach = Reach { text, kinds: sections(text).filter_map(|s| s.get("kind")).collect() };
+    let mut out = String::with_capacity(text.len() + 256);
+    for section in sections(text) {
+        match section.is_fault() {
+            true => reach.write_fault(chance, section, &mut out),
+            false => out += section.0,
+        }
+    }
+    out
+}
+
+impl Reach<'_> {
+    fn has(&self, need: Need) -> bool {
+        match need {
+            Kind(kinds) => kinds.iter().any(|kind| self.kinds.contains(kind)),
+            Text(text) => self.text.contains(text),
+            Without(text) => !self.text.contains(text),
+            Any(needs) => needs.iter().any(|need| self.has(*need)),
+        }
+    }
+
+    fn has_mark(&self, mark: &str) -> bool {
+        let row = MARKS.iter().find(|(names, _)| names.split(' ').any(|name| name == mark));
+        row.is_none_or(|(_, needs)| needs.iter().all(|need| self.has(*need)))
+    }
+
+    fn has_role(&self, role: &str) -> bool {
+        match role {
+            "coordinator" => self.has(GROUPS) || self.has(TRANSACTIONS),
+            "follower" => self.has(CLUSTER) && self.has(Without("\nreplicas = 1\n")),
+            _ => true,
+        }
+    }
+
+    fn has_trigger(&self, role: &str, trigger: &str) -> bool {
+        match trigger {
+            "uncommitted" => role != "controller" || self.has(METADATA_CHANGES),
+            "marker" => !matches!(role, "controller" | "coordinator") && self.has(TRANSACTIONS),
+            "worker" => self.has(WORKERS) || self.has(TABLES),
+            _ => self.has(TINY) && self.has(READERS),
+        }
+    }
+
+    fn write_fault(&self, chance: &mut Chance, fault: Section<'_>, out: &mut String) {
+        let role = fault.get("where").map(|role| if self.has_role(role) { role } else { "leader" });
+        let trigger = fault.get("while").and_then(|drawn| {
+            let is_there = |trigger: &&str| self.has_trigger(role.unwrap_or("any"), trigger);
+            let others: Vec<&str> = Trigger::NAMES.iter().copied().filter(is_there).collect();
+            Some(drawn).filter(is_there).or_else(|| others.get(chance.index(others.len())).copied())
+        });
+        let marks = fault.get("on").map(|drawn| {
+            let is_there = |mark: &&str| self.has_mark(mark);
+            let mut marks: Vec<&str> = drawn.split(' ').filter(is_there).collect();
+            if marks.is_empty() {
+                let others: Vec<&str> = RECURRING.iter().copied().filter(is_there).collect();
+                marks.push(*chance.pick(&others));
+            }
+            marks.join(" ")
+        });
+        let is_aim =
+            |line: &&str| ["where = ", "while = ", "on = "].iter().any(|k| line.starts_with(k));
+        for line in fault.0.lines().filter(|line| !line.is_empty() && !is_aim(line)) {
+            let _ = writeln!(out, "{line}");
+        }
+        for (key, value) in [("where", role), ("while", trigger), ("on", marks.as_deref())] {
+            if let Some(value) = value {
+                let _ = writeln!(out, "{key} = \"{value}\"");
+            }
+        }
+        if trigger.is_some() || marks.is_some() {
+            *out += "anyway = true\n";
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::marks::MarkSet;
+
+    fn aimed(loads: &str, aims: &str) -> [Option<String>; 4] {
+        let text = format!("cluster = true\n{loads}[[fault]]\nkind = \"pause\"\n{aims}");
+        let text = aim(0, &text);
+        let fault = sections(&text).last().expect("it has one");
+        ["where", "while", "on", "anyway"].map(|key| fault.get(key).map(str::to_owned))
+    }
+
+    #[test]
+    fn only_unreachable_aims_are_replaced() {
+        let transactions = "[[load]]\nkind = \"transactions\"\n";
+        let marker = "where = \"leader\"\nwhile = \"marker\"\n";
+        assert_eq!(aimed(transactions, marker)[1].as_deref(), Some("marker"));
+        assert_eq!(aimed("", marker)[1].as_deref(), Some("uncommitted"));
+        let coordinator = "where = \"coordinator\"\n";
+        assert_eq!(aimed(transactions, coordinator)[0].as_deref(), Some("coordinator"));
+        assert_eq!(aimed("", coordinator), [Some("leader".into()), None, None, None]);
+        let [.., marks, anyway] = aimed("", "on = \"Mended Elected ReadOnly\"\n");
+        assert_eq!((marks.as_deref(), anyway.as_deref()), (Some("Elected"), Some("true")));
+        let marks = aimed("", "on = \"Mended\"\n")[2].clone().expect("it still waits");
+        assert!(RECURRING.contains(&marks.as_str()), "{marks}");
+    }
+
+    #[test]
+    fn the_tables_name_marks() {
+        for names in MARKS.iter().map(|(names, _)| names).chain(RECURRING) {
+            assert!(MarkSet::parse(names).is_some(), "{names}");
+        }
+    }
+}
