@@ -22,6 +22,9 @@ use std::sync::atomic::Ordering::Relaxed;
 const REMEDY: &str = "Restore from the URL, add the directories of other nodes, or give those \
                       records up with --force";
 
+/// How many chunks that no listing has are asked for, to test the listings.
+const UNLISTED_MAX: usize = 64;
+
 /// The newest recovery point that can be read.
 #[derive(Default)]
 pub struct Newest {
@@ -111,6 +114,16 @@ pub fn refuse_later(
         .extend(unreadable.map(|key| {
             format!("{key} cannot be read, so the object store may have later records")
         }));
+    let unlisted = match unlisted(host, (survey, newest), found) {
+        Err(_) if access == Access::Force => None,
+        unlisted => unlisted?,
+    };
+    if let Some(key) = unlisted.filter(|_| mutant!(O44, true, false)) {
+        doubts.push(format!(
+            "the object store has {key} but does not list it, so its listings may omit later \
+             records. Try again"
+        ));
+    }
     if access == Access::Force {
         return Ok(later.describe(host).into_iter().chain(doubts).collect());
     }
@@ -120,6 +133,28 @@ pub fn refuse_later(
     }
     ensure!(doubts.is_empty(), "{}. {REMEDY}", doubts.join("; "));
     Ok(Vec::new())
+}
+
+/// An object that can be read although no listing has it.
+fn unlisted(
+    host: &dyn Host,
+    (survey, newest): (&Survey, &Newest),
+    found: &Found,
+) -> Result<Option<String>> {
+    let point = newest.point.as_ref();
+    if let Some(id) = point.map(|point| point.header.id).filter(|id| !survey.points.contains(id)) {
+        return Ok(Some(id.key()));
+    }
+    let entries = point.into_iter().flat_map(|point| &point.index);
+    let manifests = entries.map(|(place, entry)| (*place, &entry.manifest));
+    // A partition's last chunk is the least likely to have expired.
+    let last = manifests.chain(found.metadata.manifests()).filter_map(|(place, manifest)| {
+        Some(Object { place, is_tail: false, name: manifest.objects().last()?.name })
+    });
+    let missing = last.filter(|object| !survey.objects.contains(object));
+    let keys = Vec::from_iter(missing.take(UNLISTED_MAX).map(|object| object.key()));
+    let absent = absent(host, keys.clone(), String::clone)?;
+    Ok(keys.into_iter().find(|key| !absent.contains(key)))
 }
 
 #[allow(dead_code)] // only a planted bug gives up then

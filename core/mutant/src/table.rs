@@ -648,6 +648,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Sordini 98035f40",
     },
     Mutant {
+        id: "O44",
+        change: "a take-over believes a listing that lacks an object which it has read",
+        known_from: "any guard that takes an empty listing for an empty store",
+    },
+    Mutant {
         id: "Q01",
         change: "an acknowledgement is answered before its commit",
         known_from: "any response sent from memory",
