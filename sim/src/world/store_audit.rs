@@ -84,7 +84,7 @@ impl World {
         }
         let end = self.now + LATE_MAX + PATIENCE + 120 * settings.interval_ms * MS;
         let since = self.now;
-        let lacks_claim = self.store.losses.is_lost(&Owner::key(self.store.owner));
+        let lacks_claim = self.store.losses.is_lost(&Owner::key(self.store.owner.max(1)));
         if self.ledger.tolerates("no uploads without a claim", lacks_claim) {
             return Ok(());
         }
@@ -164,7 +164,9 @@ impl World {
             let kept: Vec<_> =
                 segments.filter(|s| s.bytes > 0 && s.next > partition.start()).collect();
             let rest: u64 = kept.iter().skip(1).map(|segment| segment.bytes).sum();
-            let is_late = end < Some(kept.last()?.base)
+            // A restore may have left a hole before the only segment.
+            let has_history = kept.len() > 1 || end < Some(partition.start());
+            let is_late = end < Some(kept.last()?.base) && has_history
                 || partition.config.tiering.local_bytes.is_some_and(|limit| rest >= limit);
             is_late.then(|| format!("{name:?} is uploaded up to {end:?}, and keeps {kept:?}"))
         })

@@ -100,7 +100,9 @@ impl Trial<'_> {
             let cleans = self.faults().is_some_and(|faults| faults.cleans);
             return if cleans { restored.clean_store() } else { Ok(()) };
         }
-        if before.stored(&Owner::key(1)).is_none() {
+        // A first claim that was lost before its commit leaves the store empty.
+        let first = Owner::key(1);
+        if before.stored(&first).is_none() || before.owner == 0 && before.losses.is_lost(&first) {
             return Ok(());
         }
         restored.pause(500 * MS)?;

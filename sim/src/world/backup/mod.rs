@@ -26,6 +26,7 @@ use audit::{Excuses, Logs};
 use disk::{Contents, Files, Mishap, Trap};
 use host::{Client, LIVE, Machine};
 use sordini_backup::disk::Disk;
+use sordini_backup::host::Host;
 use sordini_backup::import::{self, Target};
 use sordini_backup::restore::{Access, Plan, Point};
 use sordini_backup::{FORMAT_FILE, INCOMPLETE, cluster, single};
@@ -421,7 +422,9 @@ impl Trial<'_> {
                 files.push((path, bytes as Arc<dyn Base>));
             }
         }
-        let (seed, wall_ms) = (self.world(|world| world.seed), self.machine.wall_ms());
+        // A tool whose clock is behind cannot tell what retention would delete elsewhere.
+        let wall_ms = self.machine.wall_ms().min(self.machine.now_ms());
+        let seed = self.world(|world| world.seed);
         let image = Image { dirs: dirs.into_iter().collect(), files, wall_ms, held: Held::new() };
         let mut text = RESTORED_BROKER.to_owned();
         if self.is_tiered() {

@@ -32,8 +32,10 @@ impl World {
         if !self.store.is_remedied || !losses.has(Kind::Claim) && !losses.has(Kind::Chunk) {
             return Ok(());
         }
-        // The commands need feature level 4.
-        if self.controller_metadata()?.is_none_or(|m| m.feature_level() < FeatureLevel::CUSTODY) {
+        // The commands need feature level 4, and a claim that was once committed.
+        if self.controller_metadata()?.is_none_or(|m| m.feature_level() < FeatureLevel::CUSTODY)
+            || self.store.owner == 0
+        {
             self.store.recover();
             return Ok(());
         }
