@@ -100,6 +100,7 @@ pub fn run(scenario: &Arc<Scenario>, seed: u64, watch: Watch) -> Outcome {
 
 /// The phases.
 fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
+    world.watch_advances(true);
     let span = world.scenario.span;
     let until = watch.until.unwrap_or(Nanos::MAX);
     let mut report_at = Some(world.damage_report_at());
@@ -114,14 +115,17 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
     }
     world.now = world.now.max(span);
     world.check_availability()?;
-    let fork = world.fork_for_tool();
+    world.check_incidents()?;
+    let mut fork = world.fork_for_tool();
+    // A tool kills, fences and damages its cluster behind the back of the faults.
+    fork.iter_mut().for_each(|fork| fork.watch_advances(false));
     world.heal();
     world.remedy_store()?;
     let within = world.scenario.checks.converged_within;
     if world.scenario.is_drawn && world.scenario.cluster && world.ledger.tally.acked == 0 {
         world.await_first_acknowledgement(within)?;
     }
-    world.run_until(within, "converged", "convergence", World::is_converged)?;
+    world.converge(within)?;
     world.audit()?;
     world.audit_replays()?;
     world.audit_disk_pressure()?;

@@ -138,6 +138,8 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     ("liveness", "every operation that the broker starts completes"),
     ("nothing_hidden", "responses reveal nothing that the ACLs deny"),
     ("answered_in_time", "a response that is ready is sent promptly"),
+    (ADVANCES, "without a cause of delay, every client, group and log advances within a bound"),
+    (REMEDIED, "the runbook's remedy for a fault that stays makes the cluster whole again"),
     (AVAILABLE, "a healthy majority serves in time while the other faults persist"),
     (ELECTIONS, "leadership stays stable during the availability check"),
     (METADATA_TRUE, "every healthy node eventually reports the actual leaders and ISRs"),
@@ -151,6 +153,11 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
 
 /// The name of the liveness check in scenarios: it has a parameter and no row, since the run itself is the check.
 pub const CONVERGED: &str = "converged";
+
+/// The check of progress.
+pub const ADVANCES: &str = "advances";
+/// The check of an operator's remedies.
+pub const REMEDIED: &str = "remedy_works";
 
 /// The name of the availability check, which has a parameter too.
 pub const AVAILABLE: &str = "available";
@@ -242,7 +249,7 @@ pub fn idle(looks: &AllLooks, only_clusters: bool) -> Vec<&'static str> {
     let inline = ["answered_in_time", "disk_remembers", AVAILABLE, ELECTIONS, METADATA_TRUE];
     let inline =
         inline.into_iter().chain([RESTORED, COPIES, QUORUMS, INDEXES, REPORTED, TIERS, KEPT]);
-    let names = CHECKS.iter().map(|check| check.name).chain(inline);
+    let names = CHECKS.iter().map(|check| check.name).chain(inline).chain([ADVANCES, REMEDIED]);
     let is_idle = |name| looks.get(name).is_none_or(|looks: &Looks| looks.judged == 0);
     names.filter(|name| !is_excluded(*name) && is_idle(*name)).collect()
 }

@@ -236,6 +236,9 @@ pub const KINDS: &[&[&str]] = &[
     &["client_cut", "conn_reset", "half_open", "net_clog", "net_delay", "net_flip", "net_hold"],
 ];
 
+/// The duration of a fault that stays (`mend = "never"`), and that an operator has to remedy.
+pub const NEVER: Nanos = 1000 * 3_600_000 * MS;
+
 /// Strikes of one fault at most; the streams of the next fault begin so many later.
 pub const TIMES_MAX: u32 = 16;
 
@@ -252,7 +255,7 @@ pub const COMMON: &[Parameter] = &[
     ("anyway", "false", "stop waiting after 3/4 of the remaining span, and strike all the same"),
     ("on", "", "wait until the target reaches one of these marks, separated by spaces"),
     ("when", "", "start time or range, such as \"5s..40s\"; by default the last 95% of span"),
-    ("mend", "\"50ms..2s\"", "duration, or a range of durations"),
+    ("mend", "\"50ms..2s\"", "duration, a range of durations, or never: until an operator acts"),
     ("times", "1", "number of injections, at most 16"),
     ("stream", "", "random number stream; written by sim shrink"),
 ];
@@ -286,7 +289,14 @@ impl Spec {
             trigger,
             marks: target::marks(params)?,
             when: when.start..when.end.min(span),
-            mend: params.time_range("mend")?.unwrap_or(50 * MS..2000 * MS),
+            mend: match params.time_range("mend") {
+                Err(_)
+                    if params.text("mend").is_ok_and(|text| text.as_deref() == Some("never")) =>
+                {
+                    NEVER..NEVER + 1
+                }
+                range => range?.unwrap_or(50 * MS..2000 * MS),
+            },
             times: params.number("times", 1..u64::from(TIMES_MAX) + 1)?.unwrap_or(1) as u32,
             fault: (FAULTS[row].make)(params)?,
         };

@@ -94,6 +94,8 @@ fn unaimed(seed: u64) -> String {
     tiering::draw(seed, &mut out, shape);
     super::together::draw(seed, &mut out, shape);
     replays::draw(seed, &mut out);
+    super::incidents::draw(seed, &mut out, shape);
+    super::timeouts::draw(seed, &mut out, shape);
     out
 }
 

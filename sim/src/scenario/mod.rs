@@ -34,6 +34,7 @@ mod draw;
 mod features;
 mod file_system;
 mod focus;
+mod incidents;
 mod pairs;
 mod params;
 mod queues;
@@ -45,6 +46,7 @@ mod sections;
 mod shape;
 mod sizes;
 mod tiering;
+mod timeouts;
 mod together;
 mod tool;
 

@@ -48,6 +48,8 @@ impl World {
         };
         let original = self.clone();
         let within = self.failover_time();
+        // The probe has its own bounds, and the faults that stay are no longer recorded.
+        self.watch_advances(false);
         self.heal_majority(&majority);
         self.probe(&majority, within)?;
         self.count_elections(&majority, original.now, original.facts.len())?;
@@ -233,7 +235,10 @@ impl World {
         let slow = majority.0.iter().map(|id| self.nodes[*id as usize].slow_until);
         let since = slow.fold(since, Nanos::max).min(self.now);
         let early = self.facts[facts..].iter().take_while(|(at, ..)| *at < since).count();
-        self.ledger.tolerates("elections while a healed disk is still slow", early > 0);
+        let excused = epochs(facts).count() - epochs(facts + early).count();
+        for _ in 0..excused {
+            self.ledger.tolerates("elections while a healed disk is still slow", true);
+        }
         let mut newest: BTreeMap<LogId, u32> = BTreeMap::new();
         for (log, epoch) in epochs(0) {
             newest.entry(log).and_modify(|known| *known = epoch.max(*known)).or_insert(epoch);

@@ -165,7 +165,7 @@ impl World {
     }
 
     /// The partition of a cluster's log, or the log's number if no node has a replica.
-    fn partition_name(&self, log: LogId) -> String {
+    pub(super) fn partition_name(&self, log: LogId) -> String {
         let found = self.nodes.iter().find_map(|node| node.shard.node().partitions().get(&log));
         found.map_or_else(|| log.to_string(), |found| format!("{}-{}", found.name, found.index))
     }

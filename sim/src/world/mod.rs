@@ -17,6 +17,8 @@
 //! | `client` | the body of a client: connecting, timeouts, frames |
 //! | `old_disks` | nodes that start on an old copy of their disk, or on another node's |
 //! | `owed` | answers that come too late |
+//! | `advances` | whoever waits without a cause must advance within a bound |
+//! | `incident` | faults that stay, and the operator's remedies |
 //! | `availability` | a healed majority must serve while all other faults stay |
 //! | `backup` | backup, restore and import on a fork, and a broker on their result |
 //! | `held` | what the data directory holds that a run began on |
@@ -47,6 +49,7 @@
 //!
 //! A world is `Clone`: it can be forked at any event.
 
+mod advances;
 pub mod aims;
 mod audit;
 mod auditor;
@@ -64,6 +67,7 @@ mod fleet;
 mod health;
 mod held;
 mod idle_audit;
+mod incident;
 mod index_audit;
 mod journal_audit;
 mod kafka_audit;
@@ -191,6 +195,7 @@ pub struct World {
     old_disks: old_disks::OldDisks,
     levels: levels::Levels,
     audited: change_audit::Audited,
+    advances: advances::Advances,
     /// The schedule of faults.
     pub strikes: Vec<Strike>,
     /// Aimed strikes that are due and wait for their target.
@@ -280,6 +285,7 @@ impl World {
             old_disks: old_disks::OldDisks::default(),
             levels: levels::Levels::default(),
             audited: change_audit::Audited::default(),
+            advances: advances::Advances::default(),
             strikes,
             aimed: Vec::new(),
             struck: vec![0; FAULTS.len()],
@@ -345,6 +351,7 @@ impl World {
         self.now = at;
         self.events += 1;
         self.progress.count(at, self.scenario.span)?;
+        self.check_advances()?;
         self.trace(what);
         match what {
             WorldEvent::Turn { node, life } => {
@@ -463,7 +470,8 @@ fn note_settings(scenario: &Scenario, ledger: &mut Ledger) {
         has_hit_producers: false,
     };
     // With too small a key map, a cleaning takes many passes, and each awaits a checkpoint.
-    // Small pieces on a slow disk or slow workers throttle it too.
+    // Small pieces on a slow disk or slow workers throttle it too. Such a cleaner must advance
+    // like any other, but no run is long enough to see it finish.
     let piece_ms = (scenario.pace.disk + scenario.pace.work) / MS;
     let is_throttled = given("log.cleaner.io.max.bytes.per.second").is_some()
         || scenario.limits.compaction_keys_max < 100

@@ -94,6 +94,7 @@ impl World {
 
     /// A client sends bytes, which arrive in pieces.
     pub(super) fn transmit(&mut self, conn: ConnId, mut bytes: BytesMut) {
+        self.tap_request(conn, &bytes);
         self.flip(conn, &mut bytes);
         self.stall_request(conn, &bytes);
         while bytes.len() > 1 && self.net.odds(1, self.scenario.pace.split) {
@@ -473,6 +474,9 @@ impl World {
         if let Piece::Bytes(bytes) = &piece {
             link.in_flight = link.in_flight.saturating_sub(bytes.len() as u64);
             self.take_soon(conn);
+            if held {
+                self.tap_response(conn, bytes)?;
+            }
         }
         match (piece, client) {
             _ if !held => Ok(()),

@@ -1,5 +1,6 @@
 //! Everybody leaves, everything comes to rest, and what is left is written down for a check.
 
+use super::advances::Party;
 use super::{Node, World, held};
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
@@ -65,7 +66,9 @@ impl World {
         let (mut last, limit) = (self.now + patience, self.now + LINGER);
         let (mut cleaned, mut sampled_at) = (self.cleaned(), self.now);
         let mut end = self.now + REST;
-        // Only a cleaner that the checks expect to catch up is awaited through its pauses.
+        // A cleaner that the checks expect to catch up is awaited through all its pauses. A slower
+        // one is awaited while it has not advanced lately, which `advances` bounds.
+        let rest_ends = end;
         let awaits_cleaner = self.ledger.intervals.cleaner_ms.is_some();
         // A read gets time to complete, also one that a slow disk has begun before it was healed.
         // A leaked one never does.
@@ -81,6 +84,11 @@ impl World {
             let works = awaits_cleaner && self.nodes.iter().any(|node| !node.jobs.is_empty());
             if writes(Lane::Journal) || writes(Lane::Store) || works {
                 end = end.max(self.now + QUIET);
+            }
+            let is_cleaner = |party: &Party| matches!(party, Party::Cleaner(_));
+            if self.now + QUIET > end && self.is_awaited(rest_ends - NEXT_CLEANING, is_cleaner) {
+                end = self.now + QUIET;
+                last = last.max(limit.min(end));
             }
             // A throttled cleaner with a small key map needs many passes, each of which advances.
             if end > last || self.now >= sampled_at + SECOND {

@@ -12,7 +12,7 @@ mod sets;
 use super::{Node, World};
 use crate::failure::Failure;
 use crate::load::unclean;
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::partition::Partition;
 use sordini_core::seam::Fact;
 use sordini_log::LogId;
@@ -38,6 +38,8 @@ pub struct Replicas {
     former: BTreeMap<(LogId, ReplicaId), Disk>,
     sets: sets::Sets,
     voters: copies::Voters,
+    /// The logs for which an operator has decided on an unclean election.
+    given_up: BTreeSet<LogId>,
     /// How many of the world's facts were looked at.
     facts_seen: usize,
     /// The most that any replica of a log on a node has had durably.
@@ -182,7 +184,8 @@ impl World {
             if let Some(before) = before.as_ref().filter(|before| before.me != replica.me()) {
                 replicas.former.insert((*log, before.me), before.clone());
             }
-            let unclean = (&*partition.name == unclean::TOPIC).then(|| {
+            let is_unclean = &*partition.name == unclean::TOPIC || replicas.given_up.contains(log);
+            let unclean = is_unclean.then(|| {
                 let running = nodes.iter().filter(|node| is_calm && node.listening);
                 sets::Unclean { running: running.map(|node| node.id).collect() }
             });
@@ -196,9 +199,9 @@ impl World {
             let before = before.filter(|b| (b.me, b.life) == (replica.me(), node.life));
             let members = [before.as_ref().map_or(now, |b| &b.hard.configuration), now];
             // An unclean election skips so many epochs that they tell its histories apart.
-            let history = match &*partition.name {
-                unclean::TOPIC => replica.epoch().saturating_sub(first_epoch) / FENCED_EPOCHS,
-                _ => 0,
+            let history = match is_unclean {
+                true => replica.epoch().saturating_sub(first_epoch) / FENCED_EPOCHS,
+                false => 0,
             };
             if let Err((check, what)) = replicas.look(node, (*log, history), replica, members) {
                 return broken(check, partition, what);
@@ -242,6 +245,11 @@ impl Replicas {
     /// The highest epoch in which any node has led a log.
     pub(super) fn newest_epoch(&self, log: LogId) -> Option<Epoch> {
         self.logs.range((log, 0)..=(log, Epoch::MAX)).filter_map(|(_, seen)| seen.elected).max()
+    }
+
+    /// The log may get an unclean election from now on.
+    pub(super) fn give_up(&mut self, log: LogId) {
+        self.given_up.insert(log);
     }
 
     /// The node has another disk.

@@ -106,6 +106,12 @@ impl Wires {
         !self.faults.is_empty() || self.all.values().any(|wire| wire.last > than || wire.is_hung)
     }
 
+    /// Whether the fault of a strike covers a link that does not end at `node`.
+    pub fn affects_others(&self, strike: u32, node: u32) -> bool {
+        let own = self.faults.iter().filter(|fault| fault.strike == strike);
+        own.flat_map(|fault| &fault.links).any(|(from, to)| node != *from && node != *to)
+    }
+
     fn effects(&self, wire: &Wire) -> impl Iterator<Item = Effect> {
         self.faults.iter().filter(|fault| fault.covers(wire)).map(|fault| fault.effect)
     }

@@ -1,0 +1,313 @@
+//! The check `advances`: whoever waits for the brokers advances within a bound.
+//!
+//! Four times a second, observers list the parties that are waiting, each with its position. A
+//! party is charged for the time in which its position stays the same, unless [`delays`] knows a
+//! cause that touches it; then its clock starts again. The check therefore runs during the faults
+//! as well as after them, and does not depend on any timeout of clients or groups.
+//!
+//! | observer | parties | reads |
+//! |---|---|---|
+//! | `clients` | a client's requests of one API | outcomes, and requests that are due |
+//! | `consumers` | a connection's position in a partition | the wire |
+//! | `members` | members, assignments, tasks and rebalances | the wire |
+//! | `queues` | a share group in a partition | the wire and the ledger |
+//! | `logs` | partitions, followers, markers, cleaners, uploads, recovery points | the replicas |
+//!
+//! A client that thinks or pauses is not charged, so workloads declare nothing.
+
+mod clients;
+mod consumers;
+mod delays;
+mod logs;
+mod members;
+mod queues;
+mod tap;
+
+use super::World;
+use crate::check::ADVANCES;
+use crate::failure::Failure;
+use crate::heap::{MS, Nanos, SECOND};
+use crate::link::Piece;
+use delays::{Allowance, Delays};
+use sordini_btree::BTreeMap;
+use sordini_core::seam::{CloseReason, ConnId};
+use sordini_log::LogId;
+use sordini_wire::primitive::Str;
+
+/// The time between two looks.
+const PERIOD: Nanos = 250 * MS;
+/// A party that has not tried for this long has stopped waiting.
+const IDLE: Nanos = SECOND;
+/// How long a phase is prolonged for parties that are never charged, because their nodes are busy.
+const AWAITED_MAX: Nanos = 60 * SECOND;
+/// From this request timeout on, a client counts as having Kafka's default.
+const LONG_TIMEOUT: Nanos = 30 * SECOND;
+
+/// Who waits.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Party {
+    /// A client, and the API whose requests fail or get no response.
+    Client(u32, i16),
+    Consumer(ConnId, LogId),
+    /// A group and a member that is behind its epoch.
+    Member(Str, Str),
+    /// A group with a partition or a task that no member has.
+    Assignment(Str),
+    /// A classic group whose members have all joined.
+    Rebalance(Str),
+    Queue(Str, LogId),
+    /// A log without a leader, or with uncommitted records.
+    Partition(LogId),
+    Follower(LogId, u32),
+    /// A producer's transaction that has ended, and is still open in a log.
+    Marker(LogId, i64),
+    Cleaner(u32),
+    Upload(LogId),
+    RecoveryPoint,
+}
+
+/// When a party last tried in vain, oldest first. One or two tries prove no stall.
+#[derive(Clone, Copy, Debug, Default)]
+struct Tries([Option<Nanos>; 3]);
+
+impl Tries {
+    /// For a party that waits without asking.
+    fn always(now: Nanos) -> Tries {
+        Tries([Some(now); 3])
+    }
+
+    fn add(&mut self, now: Nanos) {
+        self.0 = [self.0[1], self.0[2], Some(now)];
+    }
+
+    /// Those of the slower of two parties.
+    fn least(self, other: Tries) -> Tries {
+        Tries([0, 1, 2].map(|n| self.0[n].min(other.0[n])))
+    }
+
+    fn is_recent(&self, now: Nanos) -> bool {
+        self.0[2].is_some_and(|last| now <= last + IDLE)
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Wait {
+    position: u64,
+    /// The position has been the same since then, without a cause of delay.
+    since: Nanos,
+    /// The part of that time in which the nodes had nothing else to do.
+    charged: Nanos,
+    bound: Nanos,
+    tries: Tries,
+}
+
+impl Wait {
+    /// The charged time up to the last of enough tries.
+    fn proven(&self, now: Nanos) -> Nanos {
+        match self.tries.0 {
+            [Some(first), _, Some(last)] if first >= self.since => {
+                self.charged.saturating_sub(now - last)
+            }
+            _ => 0,
+        }
+    }
+}
+
+/// The state of the check.
+#[derive(Clone, Debug, Default)]
+pub struct Advances {
+    is_on: bool,
+    looked_at: Nanos,
+    waits: BTreeMap<Party, Wait>,
+    delays: Delays,
+    taps: BTreeMap<ConnId, tap::Tap>,
+    clients: clients::Clients,
+    groups: members::Groups,
+    queues: queues::Queues,
+    logs: logs::Logs,
+}
+
+/// One look at the world.
+struct Survey<'a> {
+    world: &'a World,
+    delays: &'a Delays,
+    before: &'a BTreeMap<Party, Wait>,
+    /// When the previous look was.
+    since: Nanos,
+    waits: BTreeMap<Party, Wait>,
+    /// How many parties were waiting for a cause.
+    excused: u64,
+}
+
+impl Survey<'_> {
+    /// A party is waiting. Without an allowance, it has a cause.
+    fn note(&mut self, party: Party, position: u64, allowance: Option<Allowance>, tries: Tries) {
+        let Some(allowance) = allowance else {
+            self.excused += 1;
+            return;
+        };
+        let new = Wait { position, since: self.since, charged: 0, bound: allowance.bound(), tries };
+        let known = self.before.get(&party).filter(|wait| wait.position == position);
+        let elapsed = if allowance.is_busy { 0 } else { self.world.now - self.since };
+        let wait = known.map_or(new, |wait| {
+            let (charged, bound) = (wait.charged + elapsed, wait.bound.max(new.bound));
+            Wait { charged, bound, tries, ..*wait }
+        });
+        self.waits.insert(party, wait);
+    }
+
+    /// The same for a party that waits without asking.
+    fn note_waiting(&mut self, party: Party, position: u64, allowance: Option<Allowance>) {
+        self.note(party, position, allowance, Tries::always(self.world.now));
+    }
+}
+
+impl World {
+    /// Turns the check on or off. It is off in a new world, and for unrelated brokers.
+    pub fn watch_advances(&mut self, is_on: bool) {
+        let is_on = is_on && (self.scenario.cluster || self.nodes.len() == 1);
+        self.advances = Advances { is_on, looked_at: self.now, ..Advances::default() };
+    }
+
+    /// Before each event.
+    pub(super) fn check_advances(&mut self) -> Result<(), Failure> {
+        match self.advances.is_on && self.now >= self.advances.looked_at + PERIOD {
+            true => self.look_at_advances(),
+            false => Ok(()),
+        }
+    }
+
+    fn look_at_advances(&mut self) -> Result<(), Failure> {
+        let mut state = std::mem::take(&mut self.advances);
+        let since = std::mem::replace(&mut state.looked_at, self.now);
+        state.delays.update(self, since);
+        state.close_taps(self);
+        let (delays, before, waits) = (&state.delays, &state.waits, BTreeMap::new());
+        let mut survey = Survey { world: self, delays, before, since, waits, excused: 0 };
+        state.clients.survey(&mut survey, &state.taps);
+        consumers::survey(&mut survey, &state.taps);
+        state.groups.survey(&mut survey, &state.taps);
+        state.queues.survey(&mut survey, &state.taps);
+        state.logs.survey(&mut survey);
+        let Survey { waits, excused, .. } = survey;
+
+        let now = self.now;
+        let is_late = |wait: &Wait| 2 * wait.proven(now) > wait.bound;
+        for (party, wait) in state.waits.iter().filter(|(_, wait)| is_late(wait)) {
+            let is_over = waits.get(party).is_none_or(|next| next.since != wait.since);
+            self.ledger.tolerates("an advance in the second half of its bound", is_over);
+        }
+        let looks = self.looks.entry(ADVANCES).or_default();
+        looks.judged += 1 + waits.len() as u64;
+        looks.excused += u64::from(excused > 0);
+        state.waits = waits;
+        self.advances = state;
+        let mut waits = self.advances.waits.iter();
+        let Some((party, wait)) = waits.find(|(_, wait)| wait.proven(now) > wait.bound) else {
+            return Ok(());
+        };
+        let (from, to, bound) = (wait.since / MS, now / MS, wait.bound / MS);
+        let what = format!(
+            "{} from {from} ms to {to} ms, without a cause; the bound is {bound} ms",
+            self.describe_stall(party, wait.position)
+        );
+        Err(Failure { story: self.troubled_replicas(), ..Failure::new(ADVANCES, what) })
+    }
+
+    fn describe_stall(&self, party: &Party, position: u64) -> String {
+        let name = |log: &LogId| self.partition_name(*log);
+        match party {
+            Party::Client(id, key) => self.advances.clients.describe(*id, *key),
+            Party::Consumer(_, log) => format!("a consumer gets no records of {}", name(log)),
+            Party::Member(group, id) => format!("{id} owes nothing, but stays behind {group}"),
+            Party::Assignment(group) => format!("{group} leaves a partition or task unassigned"),
+            Party::Rebalance(group) => format!("the rebalance of {group} does not complete"),
+            Party::Queue(group, log) => format!("{group} acquires no records of {}", name(log)),
+            Party::Partition(log) => format!("{} commits nothing at offset {position}", name(log)),
+            Party::Follower(log, node) => {
+                format!("node {node} replicates nothing of {} at offset {position}", name(log))
+            }
+            Party::Marker(log, producer) => {
+                format!("{} lacks the marker of producer {producer}", name(log))
+            }
+            Party::Cleaner(node) => {
+                let logs = logs::dirty_logs(&self.nodes[*node as usize]).map(|p| name(&p.log));
+                format!("node {node} compacts nothing of {:?}", logs.collect::<Vec<_>>())
+            }
+            Party::Upload(log) => format!("{} uploads nothing at offset {position}", name(log)),
+            Party::RecoveryPoint => "no recovery point covers the new records".into(),
+        }
+    }
+
+    /// Whether such a party has been waiting since `at` or earlier.
+    pub(super) fn is_awaited(&self, at: Nanos, is_meant: impl Fn(&Party) -> bool) -> bool {
+        let is_open = |wait: &Wait| wait.since < at && wait.tries.is_recent(self.now);
+        self.advances.waits.iter().any(|(party, wait)| is_open(wait) && is_meant(party))
+    }
+
+    /// Goes on until each such party that is waiting now has advanced, or has failed the check.
+    pub(super) fn await_advances(&mut self, is_meant: fn(&Party) -> bool) -> Result<(), Failure> {
+        let began = self.now;
+        while self.now < began + AWAITED_MAX && self.is_awaited(began, is_meant) {
+            self.pause(PERIOD)?;
+            self.check_advances()?;
+        }
+        Ok(())
+    }
+
+    /// Only these clients begin new operations from now on.
+    pub(super) fn keep_working(&mut self, ids: &[u32]) {
+        for id in 0..self.clients.len() as u32 {
+            self.clients[id as usize].making = ids.contains(&id);
+            if ids.contains(&id) {
+                self.wake_client(id, self.now);
+            }
+        }
+    }
+
+    /// After the faults, waits until every operation has completed.
+    ///
+    /// With Kafka's default timeouts, a silent member would hold up its group for minutes. So such
+    /// members stay until their groups have settled.
+    pub fn converge(&mut self, within: Nanos) -> Result<(), Failure> {
+        if self.scenario.loads.iter().any(|spec| spec.timeout >= LONG_TIMEOUT) {
+            self.reset_dead_connections();
+        }
+        let (all, classic) = self.advances.groups.patient_clients();
+        if !all.is_empty() {
+            self.keep_working(&all);
+            self.await_advances(|party| matches!(party, Party::Member(..) | Party::Assignment(_)))?;
+            self.keep_working(&classic);
+        }
+        self.run_until(within, "converged", "convergence", World::is_converged)?;
+        self.keep_working(&[]);
+        Ok(())
+    }
+
+    /// TCP keepalive tells clients of the connections that a broker no longer has.
+    fn reset_dead_connections(&mut self) {
+        let held = self.links.iter().filter(|link| link.held_by_client && link.client.is_some());
+        let dead = held.filter(|link| link.life.is_none() && link.inward.pieces.is_empty());
+        for conn in dead.map(|link| link.conn).collect::<Vec<_>>() {
+            self.send_outward(conn, Piece::Close(CloseReason::Peer));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_three_tries_without_a_cause_prove_a_stall() {
+        let proven = |times: &[Nanos]| {
+            let mut tries = Tries::default();
+            times.iter().for_each(|at| tries.add(*at));
+            Wait { position: 0, since: 10, charged: 90, bound: 50, tries }.proven(100)
+        };
+        assert_eq!(proven(&[20, 90]), 0);
+        assert_eq!(proven(&[5, 20, 90]), 0, "the first try had a cause");
+        assert_eq!(proven(&[5, 20, 30, 90]), 80);
+        assert_eq!(proven(&[20, 21, 22]), 12, "a client that stops trying is not stalled");
+    }
+}
