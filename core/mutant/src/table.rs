@@ -256,6 +256,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Sordini 98035f40",
     },
     Mutant {
+        id: "D01",
+        change: "the window of a fast link to the store is kept after the link has become narrow",
+        known_from: "found by this simulator",
+    },
+    Mutant {
         id: "E01",
         change: "segments that are in both tiers count twice towards retention.bytes",
         known_from: "planted in Sordini 98035f40, whose swarm missed it",

@@ -91,9 +91,12 @@ impl Replay<'_> {
         if let Some(rate) = self.plan.link {
             self.world.store.link.rates.insert(LINK, (Some(self.node), rate));
         }
+        let narrowed_at = self.world.now;
         self.write_history()?;
         let (before, chunks) = (self.core().remote_bytes_requested(), self.chunks());
-        let timeouts = self.world.store.link.counts.timeouts;
+        // For one timeout, a node may still rely on what it has measured on the wide link.
+        let timeout = self.world.ledger.latest(self.world.scenario.limits.store_timeout_ms);
+        let is_surprised = self.plan.link.is_some() && self.world.now < narrowed_at + timeout;
         let mut consumers: Vec<_> = (0..self.plan.consumers).map(|n| self.consumer(n)).collect();
         if let Some(pause) = self.plan.pause {
             self.fetch_slowly(&mut consumers, pause)?;
@@ -103,8 +106,7 @@ impl Replay<'_> {
 
         let (requested, delivered) =
             (self.core().remote_bytes_requested() - before, self.delivered);
-        // A node learns only from a round of timeouts that its link has become narrow.
-        let round = if self.world.store.link.counts.timeouts > timeouts { delivered } else { 0 };
+        let round = if is_surprised { delivered } else { 0 };
         // A merge voids what is cached of its chunks, and consumers take runs from each other.
         let is_exact =
             chunks == self.chunks() && (self.plan.consumers == 1 || self.has_small_blocks());

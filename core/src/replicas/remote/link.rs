@@ -2,6 +2,7 @@
 //!
 //! Concurrent transfers share the link, but a request's timeout allows only for its own size. So
 //! the bytes in flight are limited to what the link has recently moved in a part of the timeout.
+//! As in TCP (RFC 2861), a window that no transfer has confirmed for a while starts over.
 
 use sordini_log::Mono;
 use sordini_mutant::mutant;
@@ -45,6 +46,8 @@ pub(super) enum Ending {
 pub(super) struct Link {
     /// None before the first measurement.
     window: Option<u64>,
+    /// When a transfer last showed that the link can carry the window.
+    confirmed_at: Mono,
     in_flight: u64,
     /// The bytes of all completed transfers, and the number of all that have begun.
     moved: u64,
@@ -56,8 +59,14 @@ pub(super) struct Link {
 impl Link {
     /// The most bytes in flight, unless they are those of a single request.
     pub fn window(&self, base_ms: u64) -> u64 {
-        let first = base_ms * BYTES_PER_MS_MIN / 3 * 2;
-        mutant!(O30, self.window.unwrap_or(first), u64::MAX / 2)
+        mutant!(O30, self.window.unwrap_or(first_window(base_ms)), u64::MAX / 2)
+    }
+
+    /// Shrinks an outdated window, of which a link that has become narrow would lose a whole round.
+    pub fn age(&mut self, now: Mono, base_ms: u64) {
+        if mutant!(D01, now >= self.confirmed_at.after_ms(base_ms), false) {
+            self.window = self.window.map(|window| window.min(first_window(base_ms)));
+        }
     }
 
     pub fn has_room(&self, bytes: u64, base_ms: u64) -> bool {
@@ -104,6 +113,9 @@ impl Link {
                 } else if is_shared || !is_small {
                     self.window = Some(measured.min(window + GROWTH * bytes));
                 }
+                if !is_small && measured >= self.window(base_ms) / 2 {
+                    self.confirmed_at = now;
+                }
                 if !is_small && ms <= bytes / BYTES_PER_MS_MIN {
                     self.doublings = 0;
                 }
@@ -119,4 +131,9 @@ impl Link {
             Ending::Failed => {}
         }
     }
+}
+
+/// What the slowest link carries in two thirds of the timeout.
+fn first_window(base_ms: u64) -> u64 {
+    base_ms * BYTES_PER_MS_MIN / 3 * 2
 }

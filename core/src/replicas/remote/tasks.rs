@@ -147,6 +147,7 @@ impl StoreTasks {
     /// End of a turn. `timeout_ms` is for a request that transfers nothing.
     pub fn flush(&mut self, now: Mono, timeout_ms: u64, out: &mut Vec<StoreOp>) {
         self.base_ms = timeout_ms;
+        self.lanes.iter_mut().for_each(|lane| lane.link.age(now, timeout_ms));
         while let Some(retry) = self.retries.first_entry().filter(|retry| retry.key().0 <= now) {
             self.unsent.push(retry.remove());
         }
