@@ -337,7 +337,7 @@ impl Node {
             self.maintenance.tiering.deadline(&self.replicas, &self.local),
             self.maintenance.deadline(&self.replicas, &self.local),
         ];
-        deadlines.into_iter().flatten().min()
+        Mono::earliest(deadlines)
     }
 
     /// Completes the requests that have timed out. Their changes may still be committed.

@@ -11,6 +11,17 @@ use std::time::Duration;
 pub struct Mono(pub u64);
 
 impl Mono {
+    /// The earliest of some deadlines. Every turn asks for it, and `flatten` would copy the array.
+    #[inline(always)]
+    pub fn earliest<const N: usize>(deadlines: [Option<Mono>; N]) -> Option<Mono> {
+        let (mut earliest, mut is_any) = (u64::MAX, false);
+        for deadline in &deadlines {
+            earliest = earliest.min(deadline.map_or(u64::MAX, |at| at.0));
+            is_any |= deadline.is_some();
+        }
+        is_any.then_some(Mono(earliest))
+    }
+
     /// The moment `ms` milliseconds later; saturates.
     pub fn after_ms(self, ms: u64) -> Mono {
         Mono(self.0.saturating_add(ms.saturating_mul(1_000_000)))

@@ -14,6 +14,7 @@ pub mod group_coordinator;
 pub mod listener;
 pub mod lookup;
 pub mod remote;
+pub(crate) mod resolved;
 pub mod share;
 pub mod streams;
 pub mod table;

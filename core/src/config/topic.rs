@@ -193,6 +193,18 @@ impl TopicConfig {
         }
     }
 
+    /// `unclean.leader.election.enable` of a topic, without resolving the other keys.
+    pub(crate) fn elects_uncleanly(
+        metadata: &Metadata,
+        config: &BrokerConfig,
+        topic: &str,
+    ) -> bool {
+        let row = table::topic("unclean.leader.election.enable").expect("it is in the table");
+        let settings = metadata.configs(&Resource::topic(topic));
+        let (text, _) = Lookup { metadata, config }.topic(row, settings);
+        matches!(row.parse(&text), Ok(Value::Boolean(true)))
+    }
+
     /// What holds for the topic of this name, alive or not.
     pub fn resolve(metadata: &Metadata, config: &BrokerConfig, topic: &str) -> TopicConfig {
         let lookup = Lookup { metadata, config };

@@ -78,9 +78,7 @@ impl UncleanElections {
         if !is_key_set(metadata, local) {
             return self.automatic.clear();
         }
-        let is_enabled = |name: &str| {
-            TopicConfig::resolve(metadata, &local.config, name).unclean_leader_election
-        };
+        let is_enabled = |name: &str| TopicConfig::elects_uncleanly(metadata, &local.config, name);
         self.automatic = metadata.without_majority();
         self.automatic.retain(|(topic, _)| {
             metadata.feature_level() >= FeatureLevel::UNCLEAN_ELECTION
@@ -102,7 +100,7 @@ impl UncleanElections {
 fn is_key_set(metadata: &Metadata, local: &Local) -> bool {
     let topics = metadata.configured(ResourceKind::Topic);
     let mut values = topics.filter_map(|topic| metadata.configs(topic).get(KEY));
-    TopicConfig::resolve(metadata, &local.config, "").unclean_leader_election
+    TopicConfig::elects_uncleanly(metadata, &local.config, "")
         || values.any(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 

@@ -9,7 +9,7 @@ use super::partition::{Retry, SharePartition};
 use super::reader::{Batches, Demand};
 use super::{Common, Output};
 use crate::config::share::{QUEUE_ENABLE, ShareConfig};
-use crate::config::topic::{Compression, TopicConfig};
+use crate::config::topic::Compression;
 use crate::context::Context;
 use crate::replicas::Replicas;
 use crate::seam::Fact;
@@ -187,7 +187,7 @@ impl SharePartition {
                 false => format!("does not exist; create it with {QUEUE_ENABLE}=true"),
             });
         };
-        let config = TopicConfig::resolve(metadata, &cx.local.config, name);
+        let config = metadata.topic_config(&cx.local.config, name);
         if !config.is_dead_letter_queue {
             return Err(format!("lacks {QUEUE_ENABLE}=true"));
         }

@@ -6,6 +6,7 @@
 use super::TopicId;
 use super::{Fold, Metadata, MetadataRecord, RecordError, Resource, ResourceKind, Topic};
 use crate::config::broker::BrokerConfig;
+use crate::config::resolved::TopicConfigs;
 use crate::config::topic::TopicConfig;
 use sordini_btree::BTreeMap;
 use sordini_log::{LogDir, LogId, Offset};
@@ -46,6 +47,18 @@ impl Metadata {
         config: &BrokerConfig,
         effects: &mut Vec<Effect>,
     ) -> Result<(), RecordError> {
+        self.carry_out_cached(at, record, config, &mut TopicConfigs::default(), effects)
+    }
+
+    /// The same with the node's cache, which it fills.
+    pub(crate) fn carry_out_cached(
+        &mut self,
+        at: Offset,
+        record: &MetadataRecord,
+        config: &BrokerConfig,
+        cache: &mut TopicConfigs,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), RecordError> {
         match record {
             MetadataRecord::TopicDeleted { topic } => {
                 let topic = self.topic_by_id(*topic).into_iter();
@@ -56,8 +69,10 @@ impl Metadata {
             MetadataRecord::PartitionCreated { topic, partition, replicas, .. } => {
                 self.apply(at, record)?;
                 if replicas.contains(&config.node_id) {
-                    let (place, last) = ((*topic, *partition), effects.last());
-                    effects.push(self.members_effect(place, config, true, last));
+                    effects.push(self.members_effect((*topic, *partition), config, true, cache));
+                } else if let Some(topic) = self.topic_by_id(*topic).filter(|_| *partition == 0) {
+                    // Recovery points and dead letters also ask for the topics of other nodes.
+                    cache.load(self, config, &topic.name);
                 }
                 Ok(())
             }
@@ -75,16 +90,16 @@ impl Metadata {
                 };
                 if before.iter().chain(&after).any(|id| id.node == config.node_id) {
                     let begins = !after.iter().any(|id| before.contains(id));
-                    effects.push(self.members_effect(place, config, begins, None));
+                    effects.push(self.members_effect(place, config, begins, cache));
                 }
                 Ok(())
             }
             MetadataRecord::ConfigSet { resource, .. }
             | MetadataRecord::ConfigRemoved { resource, .. } => {
-                let before = self.topic_configs(resource, config);
+                let before = self.topic_configs(resource, config, cache);
                 self.apply(at, record)?;
                 for (name, old) in before {
-                    let new = TopicConfig::resolve(self, config, &name);
+                    let new = cache.load(self, config, &name);
                     if new == old {
                         continue;
                     }
@@ -109,6 +124,7 @@ impl Metadata {
         effects: &mut Vec<Effect>,
     ) {
         let older = std::mem::replace(self, newer);
+        let (cache, older_cache) = (&mut TopicConfigs::default(), &mut TopicConfigs::default());
         if older.members != self.members {
             effects.push(Effect::MetadataMembers);
         }
@@ -123,12 +139,12 @@ impl Metadata {
             if known != Some(members) && (is_own(members) || known.is_some_and(is_own)) {
                 // Who is among the first members and has missed that begins as they did.
                 let begins = known.is_none() && members.version == 1;
-                effects.push(self.members_effect(place, config, begins, None));
+                effects.push(self.members_effect(place, config, begins, cache));
             }
             if is_own(members) || known.is_some() {
                 let name = &self.topic_by_id(place.0).expect("it has a place").name;
-                let resolved = TopicConfig::resolve(self, config, name);
-                if TopicConfig::resolve(&older, config, name) != resolved {
+                let resolved = cache.load(self, config, name);
+                if older_cache.load(&older, config, name) != resolved {
                     effects.push(Effect::Reconfigure { log, config: resolved });
                 }
             }
@@ -166,18 +182,10 @@ impl Metadata {
         (topic, partition): (TopicId, i32),
         config: &BrokerConfig,
         begins: bool,
-        last: Option<&Effect>,
+        cache: &mut TopicConfigs,
     ) -> Effect {
         let topic = self.topic_by_id(topic).expect("it was applied");
-        // Resolving is most of the cost of a new partition. Had the last one's settings changed
-        // since, a later effect would say so.
-        let set = |name: &str| self.configs(&Resource::topic(name));
-        let config = match last {
-            Some(Effect::Members { name, config, .. }) if set(name) == set(&topic.name) => {
-                config.clone()
-            }
-            _ => TopicConfig::resolve(self, config, &topic.name),
-        };
+        let config = cache.load(self, config, &topic.name);
         Effect::Members {
             dir: topic.dir(partition as usize),
             topic: topic.id,
@@ -194,19 +202,16 @@ impl Metadata {
         &self,
         resource: &Resource,
         config: &BrokerConfig,
+        cache: &mut TopicConfigs,
     ) -> Vec<(Arc<str>, TopicConfig)> {
-        let names: Vec<Arc<str>> = match resource.kind {
-            ResourceKind::Topic => {
-                self.topic(&resource.name).map(|t| t.name.clone()).into_iter().collect()
-            }
-            ResourceKind::Broker => self.topics().map(|topic| topic.name.clone()).collect(),
+        let topics: Vec<&Topic> = match resource.kind {
+            ResourceKind::Topic => self.topic(&resource.name).into_iter().collect(),
+            ResourceKind::Broker => self.topics().collect(),
             _ => Vec::new(),
         };
-        let resolved = |name: Arc<str>| {
-            let resolved = TopicConfig::resolve(self, config, &name);
-            (name, resolved)
-        };
-        names.into_iter().map(resolved).collect()
+        // A new topic gets its settings before its partitions.
+        let with_logs = topics.into_iter().filter(|topic| !topic.partitions.is_empty());
+        with_logs.map(|topic| (topic.name.clone(), cache.load(self, config, &topic.name))).collect()
     }
 }
 

@@ -50,6 +50,7 @@ use sordini_mutant::mutant;
 pub use sordini_raft::NodeId;
 use sordini_raft::consensus::Configuration;
 use sordini_wire::primitive::Uuid;
+use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 use users::Users;
@@ -135,12 +136,31 @@ impl ResourceKind {
 }
 
 /// One thing that configs are set on.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resource {
     /// What kind of thing.
     pub kind: ResourceKind,
     /// Its name among its kind.
     pub name: String,
+}
+
+/// By kind and name.
+impl Ord for Resource {
+    fn cmp(&self, other: &Resource) -> Ordering {
+        // The default broker's name is empty, and so a dangling pointer. glibc's AVX-512 `memcmp`
+        // loads from it under a mask, which takes hundreds of cycles.
+        let by_name = || match self.name.is_empty() || other.name.is_empty() {
+            true => self.name.len().cmp(&other.name.len()),
+            false => self.name.cmp(&other.name),
+        };
+        self.kind.cmp(&other.kind).then_with(by_name)
+    }
+}
+
+impl PartialOrd for Resource {
+    fn partial_cmp(&self, other: &Resource) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Resource {

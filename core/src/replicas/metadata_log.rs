@@ -7,6 +7,8 @@ use crate::peers::Peers;
 use super::recovery::refused;
 use super::store::Store;
 use crate::config::broker::BrokerConfig;
+use crate::config::resolved::TopicConfigs;
+use crate::config::topic::TopicConfig;
 use crate::context::TurnContext;
 use crate::limits::Limits;
 use crate::metadata::draft::Drafted;
@@ -35,6 +37,7 @@ pub(crate) struct MetadataLog {
     committed: Committed<Metadata>,
     /// What the last checkpoint has encoded.
     sections: SectionCache,
+    configs: TopicConfigs,
     /// End of the committed metadata at the last checkpoint that was begun.
     saved_end: Offset,
     /// The highest high watermark that a controller has sent.
@@ -54,8 +57,21 @@ impl MetadataLog {
         MetadataLog {
             committed: Committed::new(Metadata::new()),
             sections: SectionCache::default(),
+            configs: TopicConfigs::default(),
             saved_end: Offset(0),
             known_end: Offset(0),
+        }
+    }
+
+    /// The committed configuration of a topic.
+    pub fn topic_config(&self, config: &BrokerConfig, topic: &str) -> TopicConfig {
+        self.configs.get(&self.committed, config, topic)
+    }
+
+    /// Fills the cache for metadata that were not applied record by record.
+    pub(super) fn resolve_configs(&mut self, config: &BrokerConfig) {
+        for topic in self.committed.topics() {
+            self.configs.load(&self.committed, config, &topic.name);
         }
     }
 
@@ -162,6 +178,7 @@ impl MetadataLog {
     ) -> Result<MetadataChanges, RecordError> {
         let (mut effects, mut manifests) = (Vec::new(), Vec::new());
         let mut deleted_topics = self.committed.newer().is_none().then(Vec::new);
+        let is_snapshot = self.committed.newer().is_some();
         self.committed.catch_up(|metadata, newer| {
             self.sections = Default::default();
             manifests.extend(newer.manifests().map(|(place, _)| (place, false)));
@@ -169,6 +186,9 @@ impl MetadataLog {
             effects.extend(skipped.into_iter().map(|log| Effect::DeleteLog { log }));
             metadata.become_newer(newer, config, &mut effects);
         });
+        if is_snapshot {
+            self.resolve_configs(config);
+        }
         let mut applied = Ok(());
         self.committed.commit(end, |metadata, at, record| {
             if let (MetadataRecord::TopicDeleted { topic }, Some(names)) =
@@ -179,7 +199,8 @@ impl MetadataLog {
             if applied.is_ok() {
                 self.sections.invalidate(metadata, record);
                 metadata.note_manifests(record, &mut manifests);
-                applied = metadata.carry_out(at, record, config, &mut effects);
+                applied =
+                    metadata.carry_out_cached(at, record, config, &mut self.configs, &mut effects);
             }
         });
         applied?;

@@ -156,8 +156,9 @@ impl Replicas {
             index: 0,
             config: metadata_config(local),
         }];
+        self.metadata.resolve_configs(&local.config);
         for topic in self.metadata.topics() {
-            let config = TopicConfig::resolve(&self.metadata, &local.config, &topic.name);
+            let config = self.metadata.topic_config(&local.config, &topic.name);
             let own = (0..).zip(&topic.partitions);
             let own = own.filter(|(_, partition)| partition.members.members().iter().any(is_own));
             all.extend(own.map(|(index, partition)| About {

@@ -230,7 +230,7 @@ impl Storage {
         let expiry = self.cached.expire_at.filter(|_| self.is_serving());
         let spares = self.spares.deadline().filter(|_| self.is_serving());
         let pins = self.pins.deadline().filter(|_| self.is_serving());
-        times.into_iter().chain([replaced, expiry, spares, pins]).flatten().min()
+        Mono::earliest([Mono::earliest(times), replaced, expiry, spares, pins])
     }
 
     /// Makes a log. Its id must never have been used. True once the returned group is durable; its

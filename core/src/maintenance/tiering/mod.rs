@@ -163,7 +163,7 @@ impl Tiering {
         }
         let custody = self.custody.deadline(&replicas.metadata, local);
         if !local.config.remote.is_writable() {
-            return [self.unconfirmed.1, custody, self.cuts.deadline()].into_iter().flatten().min();
+            return Mono::earliest([self.unconfirmed.1, custody, self.cuts.deadline()]);
         }
         let all = [
             self.unconfirmed.1,
@@ -175,7 +175,7 @@ impl Tiering {
             self.sweeper.deadline(),
             self.cuts.deadline(),
         ];
-        all.into_iter().flatten().min()
+        Mono::earliest(all)
     }
 
     /// A request to the store has completed or timed out.

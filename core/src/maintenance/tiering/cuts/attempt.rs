@@ -404,7 +404,7 @@ impl Attempt {
         let has_one_topic = matches!(self.step, Step::Pause | Step::Offsets | Step::Verify);
         let (metadata, mut left) = (&replicas.metadata, cx.local.limits.scan_items_max);
         for topic in metadata.topics_from(&name).take_while(|t| !has_one_topic || t.name == name) {
-            let config = TopicConfig::resolve(metadata, &cx.local.config, &topic.name);
+            let config = metadata.topic_config(&cx.local.config, &topic.name);
             for index in if topic.name == name { first } else { 0 }..topic.partitions.len() {
                 if left == 0 {
                     return self.cursor = Some((topic.name.clone(), index));
