@@ -133,6 +133,7 @@ impl Platter {
     }
 
     fn lay(&mut self, file: NodeId, sector: u64, corruption: Corruption) -> bool {
+        self.open.on_damage();
         self.files.get_mut(&file).is_some_and(|file| file.corruption(sector, corruption))
     }
 

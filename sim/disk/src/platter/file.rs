@@ -7,7 +7,7 @@
 
 use super::Fate;
 use super::corruption::{Corruption, CorruptionHit, Shown};
-use super::image::{Base, Image, PAGE_BYTES, SECTOR_BYTES, Sector};
+use super::image::{Base, Image, PAGE_BYTES, Page, SECTOR_BYTES, Sector};
 use crate::digest::Digest;
 use sordini_btree::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -25,8 +25,8 @@ pub struct File {
     forgotten: BTreeMap<u64, Arc<Sector>>,
     /// Lengths since the last sync but the newest; the first is durable. Empty when nothing changed.
     lens: Vec<u64>,
-    /// What sectors held before they were last synced.
-    past: BTreeMap<u64, Arc<Sector>>,
+    /// By page: what its sectors held before they were last synced, unless that is all zeroes.
+    past: BTreeMap<u64, Arc<Page>>,
     /// Damage over what the device holds.
     veils: BTreeMap<u64, Corruption>,
     /// Sectors of which a sync said that they are durable, and they are not.
@@ -182,7 +182,10 @@ impl File {
 
     /// What it held before it was last synced; zeroes if it never held anything else.
     pub fn superseded(&self, n: u64) -> Sector {
-        self.past.get(&n).map_or([0; SECTOR_BYTES as usize], |sector| **sector)
+        let page = self.past.get(&(n / PAGE_SECTORS));
+        page.map_or([0; SECTOR_BYTES as usize], |page| {
+            page.as_chunks::<{ SECTOR_BYTES as usize }>().0[(n % PAGE_SECTORS) as usize]
+        })
     }
 
     /// A sector that is written as a whole is whole again; of one that is written in part, the rest stays hidden.
@@ -233,6 +236,27 @@ impl File {
         self.cached.write(at, bytes);
     }
 
+    /// Writes a whole page that a successful sync follows at once, as the journal does. If the page
+    /// is clean, no crash can see a version in between, so the old one just becomes its past.
+    pub fn write_page_durably(&mut self, at: u64, page: &Page) {
+        let n = at / PAGE_BYTES;
+        let sectors = page_of(n * PAGE_SECTORS);
+        let is_plain = at.is_multiple_of(PAGE_BYTES)
+            && !self.is_dirty(sectors.clone())
+            && !self.has_veil(sectors.clone())
+            && !self.has_lied(sectors);
+        if !(is_plain && self.cached.differs_throughout(n, page)) {
+            return self.write(at, page);
+        }
+        let reused = self.past.remove(&n).and_then(|mut spare| {
+            *Arc::get_mut(&mut spare)? = *page;
+            Some(spare)
+        });
+        if let Some(old) = self.cached.swap_page(n, reused.unwrap_or_else(|| Arc::new(*page))) {
+            self.past.insert(n, old);
+        }
+    }
+
     /// Cuts or extends to `len` bytes in the page cache.
     pub fn truncate(&mut self, len: u64) {
         for n in len / SECTOR_BYTES..self.len().div_ceil(SECTOR_BYTES) {
@@ -247,11 +271,13 @@ impl File {
     pub fn sync(&mut self) {
         for (n, versions) in std::mem::take(&mut self.dirty) {
             let first = versions.into_iter().next().expect("a dirty sector has a past");
-            match Arc::ptr_eq(&first, &ZEROES) {
-                // Which is what a sector without a past held.
-                true => self.past.remove(&n),
-                false => self.past.insert(n, first),
-            };
+            let page = n / PAGE_SECTORS;
+            if !Arc::ptr_eq(&first, &ZEROES) || self.past.contains_key(&page) {
+                let blank = || Arc::new([0; PAGE_BYTES as usize]);
+                let past = Arc::make_mut(self.past.entry(page).or_insert_with(blank));
+                let (sectors, _) = past.as_chunks_mut::<{ SECTOR_BYTES as usize }>();
+                sectors[(n % PAGE_SECTORS) as usize] = *first;
+            }
             self.lied.remove(&n);
         }
         self.lied.retain(|_, lie| lie.forgets);
@@ -438,6 +464,22 @@ mod tests {
         file.write(0, bytes);
         file.sync();
         file
+    }
+
+    #[test]
+    fn a_durable_page_equals_a_write_and_a_sync() {
+        let (mut fast, mut plain) = (synced(&[0; 8192]), synced(&[0; 8192]));
+        let mut partly_same = [3; PAGE_BYTES as usize];
+        partly_same[1000..].fill(4);
+        for page in [[1; 4096], [2; 4096], [3; 4096], partly_same, [5; 4096]] {
+            let fork = (fast.clone(), fast.read(0, 8192), fast.superseded(8));
+            fast.write_page_durably(4096, &page);
+            plain.write(4096, &page);
+            [&mut fast, &mut plain].into_iter().for_each(File::sync);
+            assert_eq!(fast.read(0, 9000), plain.read(0, 9000));
+            assert!((0..16).all(|n| fast.superseded(n) == plain.superseded(n)));
+            assert!((fork.0.read(0, 8192), fork.0.superseded(8)) == (fork.1, fork.2));
+        }
     }
 
     #[test]

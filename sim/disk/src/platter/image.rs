@@ -14,6 +14,9 @@ pub const SECTOR_BYTES: u64 = 512;
 /// Content of a sector.
 pub type Sector = [u8; SECTOR_BYTES as usize];
 
+/// Content of a page.
+pub type Page = [u8; PAGE_BYTES as usize];
+
 /// What a file held before the run: somebody else's bytes, which stay as they are.
 pub trait Base: fmt::Debug + Send + Sync {
     /// How many there are.
@@ -41,7 +44,7 @@ impl Base for Vec<u8> {
 #[derive(Clone, Debug, Default)]
 pub struct Image {
     len: u64,
-    pages: BTreeMap<u64, Arc<[u8; PAGE_BYTES as usize]>>,
+    pages: BTreeMap<u64, Arc<Page>>,
     base: Option<Under>,
 }
 
@@ -62,17 +65,6 @@ impl Under {
     }
 }
 
-/// `len` zeroes, written by hand. `vec![0; len]` would ask the system for fresh pages, which the trace's hash has then made one at a time:
-/// a third of a swarm's time, since a start reads journals of megabytes, nearly all zeroes.
-fn zeroes(len: usize) -> Vec<u8> {
-    const PAGE: [u8; PAGE_BYTES as usize] = [0; PAGE_BYTES as usize];
-    let mut out = Vec::with_capacity(len);
-    while out.len() < len {
-        out.extend_from_slice(&PAGE[..PAGE.len().min(len - out.len())]);
-    }
-    out
-}
-
 impl Image {
     /// All of a base, and nothing written.
     pub fn over(bytes: Arc<dyn Base>) -> Image {
@@ -88,17 +80,39 @@ impl Image {
     /// Up to `len` bytes at `at`, fewer at the end.
     pub fn read(&self, at: u64, len: u64) -> Vec<u8> {
         let end = at.saturating_add(len).min(self.len).max(at);
-        let mut out = zeroes((end - at) as usize);
-        if let Some(base) = &self.base {
-            base.read(at, &mut out);
-        }
-        for (page, bytes) in self.pages.range(at / PAGE_BYTES..end.div_ceil(PAGE_BYTES)) {
+        let mut out = Vec::with_capacity((end - at) as usize);
+        // Every byte is written once: a start reads journals of megabytes.
+        let fill = |out: &mut Vec<u8>, to: u64| {
+            let from = out.len();
+            out.resize((to - at) as usize, 0);
+            if let Some(base) = &self.base {
+                base.read(at + from as u64, &mut out[from..]);
+            }
+        };
+        let pages = self.pages.range(at / PAGE_BYTES..end.div_ceil(PAGE_BYTES));
+        for (page, bytes) in pages {
             let begins = page * PAGE_BYTES;
             let (from, to) = (at.max(begins), end.min(begins + PAGE_BYTES));
-            out[(from - at) as usize..(to - at) as usize]
-                .copy_from_slice(&bytes[(from - begins) as usize..(to - begins) as usize]);
+            fill(&mut out, from);
+            out.extend_from_slice(&bytes[(from - begins) as usize..(to - begins) as usize]);
         }
+        fill(&mut out, end);
         out
+    }
+
+    /// Whether page `n` lies before the end, and differs from `new` in every sector.
+    pub fn differs_throughout(&self, n: u64, new: &Page) -> bool {
+        const BLANK: &Page = &[0; PAGE_BYTES as usize];
+        let old = self.pages.get(&n).map_or(BLANK, |page| &**page);
+        let mut sectors = old.chunks(SECTOR_BYTES as usize).zip(new.chunks(SECTOR_BYTES as usize));
+        self.base.is_none()
+            && (n + 1) * PAGE_BYTES <= self.len
+            && sectors.all(|(old, new)| old != new)
+    }
+
+    /// Replaces page `n`, and returns the old one unless it was never written.
+    pub fn swap_page(&mut self, n: u64, new: Arc<Page>) -> Option<Arc<Page>> {
+        self.pages.insert(n, new)
     }
 
     /// Fills `out` with the bytes at `at`, with zeroes where there are none.

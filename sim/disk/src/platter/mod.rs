@@ -15,6 +15,7 @@ mod faults;
 mod file;
 mod image;
 mod names;
+mod open_files;
 mod outside;
 mod perform;
 mod removal;
@@ -29,6 +30,7 @@ use crate::digest::Digest;
 use bytes::Bytes;
 use file::File;
 use names::{Names, ROOT};
+use open_files::OpenFiles;
 use outside::Outside;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::disk::{
@@ -107,8 +109,7 @@ pub struct Platter {
     next_node: NodeId,
     /// Lengths of all files together.
     used: u64,
-    /// Files that were looked up last and are found where they were: forgotten whenever a name changes.
-    found: Vec<(FileName, NodeId)>,
+    open: OpenFiles,
     journal: VecDeque<DiskOp>,
     store: VecDeque<DiskOp>,
     /// Syncs that have begun, some with a write before, and the file of each; never at the front of
@@ -144,7 +145,7 @@ impl Default for Platter {
             files: BTreeMap::new(),
             next_node: 1,
             used: 0,
-            found: Vec::new(),
+            open: OpenFiles::default(),
             journal: VecDeque::new(),
             store: VecDeque::new(),
             syncs: Vec::new(),
@@ -274,16 +275,19 @@ impl Platter {
         self.syncs.clear();
         self.reads.clear();
         self.names.crash(|n| fate(Unsynced::Name { n }) == Fate::Kept);
-        let live: BTreeSet<NodeId> = self.names.paths().into_values().collect();
+        let paths = self.names.paths();
+        let live: BTreeSet<NodeId> = paths.values().copied().collect();
         self.names.retain(&live);
         self.files.retain(|node, _| live.contains(node));
         let deniable = if self.has_lies() { self.deniable() } else { BTreeMap::new() };
+        if self.has_lies() {
+            self.open.on_damage();
+        }
         // Of a page of the journal behind its header all belongs to one group: garbage in it harms
         // no other. And what a segment had in its last block is in the journal or in the
         // checkpoint.
         let nodes = |end: &'static str| -> BTreeSet<NodeId> {
-            let paths = self.names.paths().into_iter().filter(|(path, _)| path.ends_with(end));
-            paths.map(|(_, node)| node).collect()
+            paths.iter().filter(|(path, _)| path.ends_with(end)).map(|(_, node)| *node).collect()
         };
         let (journal, segments) = (nodes(".journal"), nodes(".log"));
         for (&node, file) in &mut self.files {
@@ -300,13 +304,14 @@ impl Platter {
             let deniable = deniable.get(&node);
             file.expose(|n| deniable.is_none_or(|sectors| sectors.contains(&n)));
         }
-        self.found.clear();
+        self.open.clear();
         self.used = self.files.values().map(File::len).sum();
         self.accept_outside_changes();
     }
 
     /// The process ends and nothing else fails: what was queued is gone, what was written stays.
     pub fn kill(&mut self) {
+        self.open.clear();
         self.journal.clear();
         self.store.clear();
         self.syncs.clear();
@@ -321,6 +326,7 @@ impl Platter {
 
     /// Flips the bits `mask` of one byte of the file at `path`. False if there is no such byte.
     pub fn rot(&mut self, path: &str, at: u64, mask: u8) -> bool {
+        self.open.on_damage();
         let node = self.names.find(path);
         match node.and_then(|node| self.files.get_mut(&node)) {
             Some(file) if at < file.len() => {

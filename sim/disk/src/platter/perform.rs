@@ -25,9 +25,7 @@ impl Platter {
             }
             Ok(harm) => harm,
         };
-        if changes_names(&kind) {
-            self.found.clear();
-        }
+        self.open.before(&kind);
         match kind {
             OpKind::Create { file, len } => self.create(&file, len, sync),
             OpKind::Write { file, at, data, sync: wanted } => {
@@ -85,7 +83,7 @@ impl Platter {
             return Ok(DiskOk::Unit); // nobody can ever read it again
         }
         if let OpKind::Write { at, data, .. } = kind {
-            self.write_to(node, at, &data)?;
+            self.write_to(node, at, &data, sync)?;
         }
         self.settle(node, sync)
     }
@@ -155,11 +153,18 @@ impl Platter {
             name.path()
         );
         let node = self.file(name, Missing::Make)?;
-        self.write_to(node, at, data)?;
+        self.write_to(node, at, data, sync)?;
         self.settle(node, sync)
     }
 
-    fn write_to(&mut self, node: NodeId, at: u64, data: &Data) -> Result<(), DiskError> {
+    /// `sync` is what follows at once.
+    fn write_to(
+        &mut self,
+        node: NodeId,
+        at: u64,
+        data: &Data,
+        sync: Sync,
+    ) -> Result<(), DiskError> {
         let len = self.files[&node].len();
         self.room_for((at + data.len()).saturating_sub(len))?;
         let overwrites = self.is_linked(node) && self.would_change(node, at, data);
@@ -171,7 +176,11 @@ impl Platter {
         match data {
             Data::Blocks(blocks) => {
                 for (n, block) in blocks.iter().enumerate() {
-                    file.write(at + (n * BLOCK_BYTES) as u64, &block.0);
+                    let at = at + (n * BLOCK_BYTES) as u64;
+                    match sync {
+                        Sync::Works => file.write_page_durably(at, &block.0),
+                        _ => file.write(at, &block.0),
+                    }
                 }
             }
             Data::Slices(slices) => {
@@ -213,7 +222,10 @@ impl Platter {
     ) -> DiskResult {
         let name = |file| FileName::Log(dir.clone(), file);
         let log = self.file(&name(LogFile::Segment(segment)), Missing::Error)?;
-        let hint = |file: LogFile| self.names.find(&name(file).path());
+        let hint = |file: LogFile| {
+            let name = name(file);
+            self.open.get(&name).or_else(|| self.names.find(&name.path()))
+        };
         let (index, timeindex) = (hint(LogFile::Index(segment)), hint(LogFile::TimeIndex(segment)));
         let missing = File::default();
         let veiled = |node: Option<NodeId>| {
@@ -374,15 +386,14 @@ impl Platter {
 
     /// The file, verified to lie in its log's directory.
     fn file(&mut self, name: &FileName, missing: Missing) -> Result<NodeId, DiskError> {
-        if let Some((_, node)) = self.found.iter().find(|(known, _)| known == name) {
-            return Ok(*node);
+        if let Some(node) = self.open.get(name) {
+            return Ok(node);
         }
         let found = match self.look_up(name, missing) {
             Err(e) if e.kind == DiskErrorKind::NotFound && missing == Missing::Make => {
                 self.dir(&name.dir())?;
                 let node = self.new_inode()?;
                 self.files.insert(node, File::default());
-                self.found.clear();
                 assert!(
                     self.names.link(&name.path(), node, false),
                     "its directory was found above"
@@ -391,10 +402,7 @@ impl Platter {
             }
             found => found?,
         };
-        if self.found.len() >= FOUND_MAX {
-            self.found.remove(0);
-        }
-        self.found.push((name.clone(), found));
+        self.open.insert(name, found);
         Ok(found)
     }
 
@@ -480,21 +488,6 @@ impl Platter {
     pub(super) fn new_node(&mut self) -> NodeId {
         self.next_node += 1;
         self.next_node
-    }
-}
-
-/// How many files are remembered.
-const FOUND_MAX: usize = 16;
-
-/// Whether a path may stand for something else afterwards, or a directory belong to another log.
-fn changes_names(kind: &OpKind) -> bool {
-    match kind {
-        OpKind::Write { file, .. } => matches!(file, FileName::Log(_, LogFile::Metadata)),
-        OpKind::Create { .. } | OpKind::Sync { .. } | OpKind::Truncate { .. } => false,
-        OpKind::SyncDir { .. } | OpKind::List { .. } => false,
-        OpKind::Read { .. } | OpKind::Find { .. } => false,
-        OpKind::Rename { .. } | OpKind::RenameDir { .. } | OpKind::Unlink { .. } => true,
-        OpKind::Recycle { .. } | OpKind::MakeDir { .. } | OpKind::RemoveDir { .. } => true,
     }
 }
 

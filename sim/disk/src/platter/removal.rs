@@ -15,7 +15,8 @@ impl Platter {
         }
         self.names.unlink(path);
         self.names.sync_all();
-        self.found.clear();
+        self.open.clear();
+        self.open.on_damage();
         self.accept_outside_changes();
         true
     }
