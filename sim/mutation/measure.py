@@ -1,7 +1,8 @@
 """Measures the swarm with generated mutants (docs/internals/testing.md). Start it through run.sh.
 
-One build has all mutants. A baseline notes which of them each seed reaches. A seed that does not
-reach a mutant runs the same with it, so it is skipped, and only its CPU time is counted.
+Each build has all mutants. A baseline notes which of them each seed reaches. A seed that does not
+reach a mutant runs the same with it, so it is skipped, and only its CPU time is counted. Seeds run
+in a release build, but for a share that has assertions, at half the speed.
 """
 
 import argparse
@@ -23,6 +24,8 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 SUBJECTS = ["log/src", "raft/src", "src/replicas", "src/coordinator", "src/group", "src/txn"]
 OPTIMIZED = ["btree", "core", "log", "raft", "sim", "sim-disk", "wire"]
+# One seed in so many runs with assertions.
+ASSERTED_ONE_IN = 4
 
 
 @dataclass
@@ -54,11 +57,17 @@ def build(work: Path) -> list[Mutant]:
         if not copy.exists() or copy.read_bytes() != content:
             copy.parent.mkdir(parents=True, exist_ok=True)
             copy.write_bytes(content)
-    options = [f"--config=profile.dev.package.sordini-{name}.opt-level=2" for name in OPTIMIZED]
-    options += ["--no-default-features", "--features=sim", f"--target-dir={work / 'target'}"]
+    asserted = [f"--config=profile.dev.package.sordini-{name}.opt-level=2" for name in OPTIMIZED]
+    options = ["--no-default-features", "--features=sim", f"--target-dir={work / 'target'}"]
     environment = os.environ | {"RUSTFLAGS": "--cap-lints=allow"}
-    subprocess.run(["cargo", "build", *options], cwd=work / "source", env=environment, check=True)
+    for profile in (["--release"], asserted):
+        command = ["cargo", "build", *profile, *options]
+        subprocess.run(command, cwd=work / "source", env=environment, check=True)
     return mutants
+
+
+def program_for(work: Path, seed: int) -> Path:
+    return work / "target" / ("release" if seed % ASSERTED_ONE_IN else "debug") / "sordini"
 
 
 def run(work: Path, seed: int, mutant: int | None) -> Run:
@@ -67,7 +76,7 @@ def run(work: Path, seed: int, mutant: int | None) -> Run:
         if mutant is not None:
             switch = {"SORDINI_GENERATED": str(mutant), "SORDINI_HANG_SECONDS": "5"}
         process = subprocess.Popen(
-            [work / "target/debug/sordini", "sim", "swarm", f"--seeds={seed}..{seed + 1}"],
+            [program_for(work, seed), "sim", "swarm", f"--seeds={seed}..{seed + 1}"],
             env=os.environ | switch,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,

@@ -160,7 +160,7 @@ fn summary(rows: &[Row]) -> String {
 fn page(args: &MutantsArgs, rows: &[Row]) -> String {
     let (bases, seconds) = (args.bases, args.time.as_secs());
     let mut out = format!(
-        "# Planted bugs that the simulator must find\n\nWritten by `cargo run --profile quick \
+        "# Planted bugs that the simulator must find\n\nWritten by `cargo run --release \
          --features mutants -- sim mutants --bases {bases} --time {seconds}s --evidence \
          FILE`.\nSources: {}. Each mutant is one small change (`core/mutant/src/table.rs`). Its \
          own scenario\n(`scenarios/mutants`) passes without it; the table shows the failed check, \
