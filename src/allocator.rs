@@ -107,6 +107,14 @@ pub fn restore_huge_pages() {
     os::allow_huge_pages(os::allows_huge_pages());
 }
 
+/// Keeps freed memory for a minute, since each run of the simulator needs what the last one freed.
+/// Must be called before any other thread is started.
+#[cfg(feature = "sim")]
+pub fn keep_freed_memory() {
+    // SAFETY: options are not synchronized, and no other thread exists yet.
+    unsafe { mi_option_set_default(PURGE_DELAY, BUSY_PURGE_MS) };
+}
+
 /// Keeps freed memory while the process is busy and within its budget, and releases it otherwise.
 /// Must be called before any other thread is started.
 pub fn release_when_idle() -> io::Result<()> {

@@ -89,6 +89,7 @@ fn main() -> ExitCode {
     allocator::restore_huge_pages();
     #[cfg(feature = "sim")]
     if let Some(command) = cli.sim() {
+        allocator::keep_freed_memory();
         return sim::run(command);
     }
     match cli.run() {

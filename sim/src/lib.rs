@@ -11,6 +11,7 @@
 //! | [`fault`], [`load`], [`check`] | what goes wrong, what clients do, what must hold: a file and a row each |
 //! | [`requests`] | what clients ask for: every field, and the load that varies it |
 //! | [`ledger`] | what clients were promised and saw: all that checks may look at |
+//! | [`cost`] | what brokers spend for their work, and the bounds of that |
 //! | [`platter`], [`link`], [`clock`], [`chance`] | disk, connection, clock and randomness as values |
 //! | [`routing`] | which broker of a cluster a client sends a request to |
 //! | [`store`] | the object store as a value, and its contract |
@@ -29,6 +30,7 @@ pub mod check;
 pub mod clock;
 pub mod codec;
 pub mod contract;
+pub mod cost;
 pub mod explain;
 pub mod explore;
 pub mod extreme;

@@ -7,6 +7,7 @@
 //! of which none did harm, proves nothing and is a failure of the harness.
 
 use crate::check::{AllLooks, Looks};
+use crate::cost::Costs;
 use crate::failure::Failure;
 use crate::fault::FAULTS;
 use crate::heap::{MS, Nanos, SECOND};
@@ -33,6 +34,8 @@ pub struct Report {
     pub simulated: u128,
     /// Disk operations.
     pub disk_ops: u64,
+    /// What brokers spent.
+    pub costs: Costs,
     /// What clients did.
     pub tally: Tally,
     /// Strikes that did harm, by row of [`FAULTS`].
@@ -126,10 +129,12 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
         world.await_first_acknowledgement(within)?;
     }
     world.converge(within)?;
+    world.audit_degraded_idle()?;
     world.audit()?;
     world.audit_replays()?;
     world.audit_disk_pressure()?;
     world.check_tool(fork)?;
+    world.audit_costs()?;
     is_meaningful(world)
 }
 
@@ -168,6 +173,7 @@ impl Report {
             events: world.events,
             simulated: u128::from(world.now),
             disk_ops: world.nodes.iter().map(|n| n.platter.counts.ops).sum(),
+            costs: world.costs(),
             tally: world.ledger.tally,
             struck: world.struck.clone(),
             aims: Aims::of(&world.strikes),
@@ -185,6 +191,7 @@ impl Report {
         self.events += other.events;
         self.simulated += other.simulated;
         self.disk_ops += other.disk_ops;
+        self.costs.add(&other.costs);
         self.tally.add(&other.tally);
         self.struck.resize(FAULTS.len(), 0);
         self.struck.iter_mut().zip(&other.struck).for_each(|(a, b)| *a += b);

@@ -3,7 +3,8 @@
 use super::{ListArgs, Seeds, Verdict};
 use crate::output::{Progress, print, table};
 use anyhow::{Result, bail};
-use sordini_sim::check::{AVAILABLE, CHECKS, CONVERGED, OF_THE_RUN, Wanted};
+use sordini_sim::check::{AVAILABLE, CHECKS, CONVERGED, COSTS, OF_THE_RUN, Wanted};
+use sordini_sim::cost::{BOUNDS, Bound};
 use sordini_sim::fault::{self, FAULTS};
 use sordini_sim::load::{self, LOADS};
 use sordini_sim::run::Report;
@@ -66,7 +67,8 @@ fn sections() -> [(&'static str, Vec<Entry>); 6] {
             _ => None,
         };
         let within = |limit| parameter("within", &format!("\"{}\"", show(limit)), "time limit");
-        entry(name, about, &[]).into_iter().chain(limit.map(within)).collect()
+        let bounds = BOUNDS.iter().filter(|_| *name == COSTS).flat_map(bound);
+        entry(name, about, &[]).into_iter().chain(limit.map(within)).chain(bounds).collect()
     });
     let report = Report::default();
     let excluded = EXCLUSIONS.iter().map(|row| {
@@ -85,6 +87,10 @@ fn sections() -> [(&'static str, Vec<Entry>); 6] {
 fn entry(name: &str, about: &str, parameters: &[Parameter]) -> Entry {
     let rows = parameters.iter().map(|(name, default, about)| parameter(name, default, about));
     [vec![name.to_owned(), about.to_owned()]].into_iter().chain(rows).collect()
+}
+
+fn bound(bound: &Bound) -> [Vec<String>; 2] {
+    [parameter(bound.name, "", &bound.rule.describe()), parameter("", "", bound.reason)]
 }
 
 fn parameter(name: &str, default: &str, about: &str) -> Vec<String> {

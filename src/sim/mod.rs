@@ -3,6 +3,7 @@
 //! What a run is lies in the `sim` crate; here are files, threads, real time and exit codes: 0, all held; 1, a check
 //! failed, and the exact command that repeats it is printed; 2, something could not be read.
 
+mod cost;
 mod determinism;
 mod evidence;
 mod hang;
@@ -88,6 +89,9 @@ pub struct RunArgs {
     /// Print coverage marks: how often each rare state was reached
     #[arg(long)]
     marks: bool,
+    /// Print the cost ledger: reads, writes, messages and idle work, against their bounds
+    #[arg(long)]
+    cost: bool,
 }
 
 /// `sordini sim swarm`
@@ -105,6 +109,9 @@ pub struct SwarmArgs {
     /// Print coverage marks: how often each rare state was reached
     #[arg(long)]
     marks: bool,
+    /// Print the cost ledger: reads, writes, messages and idle work, against their bounds
+    #[arg(long)]
+    cost: bool,
     /// Generate only clusters; by default a third of the seeds use a single node
     #[arg(long)]
     clusters: bool,
@@ -144,6 +151,9 @@ pub struct ReplayArgs {
     /// Print coverage marks: how often each rare state was reached
     #[arg(long)]
     marks: bool,
+    /// Print the cost ledger: reads, writes, messages and idle work, against their bounds
+    #[arg(long)]
+    cost: bool,
     /// Replay a recording made by a different build
     #[arg(long)]
     any_program: bool,
@@ -424,7 +434,8 @@ Examples:
 const SWARM_EXAMPLES: &str = "\
 Examples:
   sordini sim swarm --time 60s --jobs 2
-  sordini sim swarm --seeds 0..10000 --marks";
+  sordini sim swarm --seeds 0..10000 --marks
+  sordini sim swarm --seeds 0..200 --cost                  figures to compare two commits by";
 const REPLAY_EXAMPLES: &str = "\
 Examples:
   sordini sim replay swarm --seed 7 --log                  print every event

@@ -30,6 +30,7 @@ pub fn run(args: &NightlyArgs) -> Result<Verdict> {
         jobs,
         image: None,
         marks: false,
+        cost: false,
     })?;
     let mut verdicts = vec![scenarios];
     for (clusters, of_what) in [(false, "single nodes and clusters"), (true, "clusters")] {
@@ -44,6 +45,7 @@ pub fn run(args: &NightlyArgs) -> Result<Verdict> {
             time: Some(time),
             jobs,
             marks: false,
+            cost: false,
             clusters,
             keep_going: false,
         })?;

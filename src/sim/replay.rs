@@ -56,6 +56,9 @@ pub fn run(args: &ReplayArgs) -> Result<Verdict> {
         let (at, again) = (failure.at / 1_000_000, repeat(&args.file, seed, args.image.as_deref()));
         super::failed(format_args!("seed {seed} at {at} ms: {failure}\n  reproduce: {again}"))?;
     }
+    if args.cost {
+        print(&super::cost::show(&summary.report().costs))?;
+    }
     print(&summary.show(&verdict, args.marks))?;
     Ok(verdict)
 }

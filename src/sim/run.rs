@@ -44,6 +44,9 @@ pub fn all(args: &RunArgs) -> Result<(Verdict, Report)> {
                 count(report.runs, "run")
             ))?;
         }
+        if args.cost {
+            print(&super::cost::show(&summary.report().costs))?;
+        }
         print(&summary.show(&verdict, args.marks))?;
         if matches!(verdict, Verdict::Failed) {
             broken.push(file.display().to_string());

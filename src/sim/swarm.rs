@@ -48,6 +48,9 @@ pub fn hunt(args: &SwarmArgs) -> Result<(bool, Summary)> {
         super::failed(format_args!("harness: {checks} checked nothing in {runs} runs"))?;
     }
     let verdict = if failed { Verdict::Failed } else { Verdict::Held };
+    if args.cost {
+        print(&super::cost::show(&summary.report().costs))?;
+    }
     print(&summary.show(&verdict, args.marks))?;
     Ok((failed, summary))
 }

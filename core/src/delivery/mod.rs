@@ -125,11 +125,6 @@ impl Deliveries {
         self.sessions.len()
     }
 
-    /// The bytes of batches that were read from disk.
-    pub fn bytes_read(&self) -> u64 {
-        self.common.pieces.bytes_read
-    }
-
     /// The requests that wait.
     pub fn waiting(&self) -> usize {
         self.requests.len()

@@ -52,7 +52,6 @@ pub(super) struct Pieces {
     pub queued: BTreeSet<i64>,
     /// How many partitions share the cache.
     pub partitions: usize,
-    pub bytes_read: u64,
     /// Each with its serial number.
     cached: BTreeMap<(i64, Side), (u64, Cached)>,
     /// The same in the order of eviction.
@@ -81,7 +80,6 @@ impl Pieces {
 
     /// Caches a piece. The one that was ahead of the window is now behind it.
     pub fn insert(&mut self, partition: i64, piece: Cached) {
-        self.bytes_read += piece.batches.iter().map(|batch| batch.size() as u64).sum::<u64>();
         if let Some((serial, old)) = self.remove(partition, piece.side)
             && piece.side == Side::Ahead
         {

@@ -9,11 +9,6 @@ use sordini_wire::message::create_topics::{CreatableTopic, CreatableTopicConfig}
 use sordini_wire::primitive::Str;
 
 impl Node {
-    /// The bytes of batches that this process has read from disk for share groups.
-    pub fn share_bytes_read(&self) -> u64 {
-        self.deliveries.bytes_read()
-    }
-
     /// End of a turn. Writes that stay on this node join the commit batch of the same turn.
     pub(super) fn flush_shares(&mut self, ctx: &mut TurnContext<'_>) {
         self.receive_share_messages(ctx);

@@ -34,6 +34,11 @@ impl Node {
         self.replicas.remote_cache.requested_bytes
     }
 
+    /// The memory that the cache of the object store uses or has reserved.
+    pub fn remote_cache_bytes(&self) -> u64 {
+        self.replicas.remote_cache.bytes()
+    }
+
     /// The broker's configuration.
     pub fn config(&self) -> &BrokerConfig {
         &self.local.config

@@ -128,6 +128,7 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     ("disk_remembers", "durable state survives a restart"),
     ("no_conflict", "no node finds a peer's directory or messages in conflict with its own state"),
     ("wrong_disk_refused", "another node's disk is rejected unchanged, and a stale copy is fenced"),
+    (COSTS, "reads, writes, messages, idle work and queues stay within the bounds of `--cost`"),
     ("levels_kept", "a node is sent and stores nothing above its feature level"),
     ("kafka_loads", "Kafka's rules for loading groups accept every record in __consumer_offsets"),
     ("cordon_obeyed", "a node that is cordoned or being decommissioned gets no new replica"),
@@ -180,6 +181,8 @@ pub const INDEXES: &str = "indexes_true";
 pub const REPORTED: &str = "damage_reported";
 /// The check that an error has a cause.
 pub const CAUSED: &str = "errors_caused";
+/// The check of the cost ledger.
+pub const COSTS: &str = "costs_bounded";
 /// The check of the audit log.
 pub const AUDITED: &str = "changes_audited";
 /// The check of authentication, authorization and quotas.

@@ -14,9 +14,21 @@ pub struct Propagation {
     applied: Vec<i64>,
     /// For each node: its life, and how many changes were committed when that began.
     starts: BTreeMap<usize, (u32, usize)>,
+    /// What [`Propagation::has_changed`] was last given.
+    states: Vec<(u32, bool, u64)>,
 }
 
 impl Propagation {
+    /// Whether there is anything to observe, given each node's life, whether it serves, and the
+    /// offset that it has applied.
+    pub fn has_changed(&mut self, states: impl Iterator<Item = (u32, bool, u64)> + Clone) -> bool {
+        let has_changed = !states.clone().eq(self.states.iter().copied());
+        if has_changed {
+            self.states = states.collect();
+        }
+        has_changed
+    }
+
     /// A node is running; `serves` is the offset that it has applied, once it serves clients.
     ///
     /// It may begin to serve without changes that all others have, but only if they were committed

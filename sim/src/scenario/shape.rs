@@ -31,11 +31,12 @@ impl Shape {
         let founders = nodes - u64::from(nodes > 3 && chance.odds(1, 4));
         let replicas = if chance.odds(2, 3) { founders.min(3) } else { 1 + chance.below(founders) };
         // A long run costs as much as dozens of small ones, and clusters should get most CPU time.
-        let is_small = !chance.odds(1, if is_cluster { 60 } else { 5 });
+        // Per CPU second, long runs find a third as many planted bugs; they get a tenth of it.
+        let is_small = !chance.odds(1, if is_cluster { 150 } else { 12 });
         let span_s = *chance.pick(match (is_small, is_cluster) {
             (true, _) => &[3, 3, 4, 6],
             (false, true) => &[10, 10, 10, 20],
-            (false, false) => &[10, 20, 20, 40],
+            (false, false) => &[10, 10, 10, 20, 20, 40],
         });
         let is_destructive = chance.odds(1, 4);
         Shape {

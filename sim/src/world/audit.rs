@@ -83,6 +83,7 @@ impl World {
         self.stop_replacing_dead_nodes()?;
         self.audit_store()?;
         self.come_to_rest()?;
+        self.audit_idle_costs()?;
         self.audit_seals()?;
         self.audit_caches()?;
         self.audit_trimmed_segments()?;

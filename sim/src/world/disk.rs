@@ -1,5 +1,6 @@
 //! A node's disk operations: when they start and complete, and the damage that they meet.
 
+use super::costs::Transfer;
 use super::trace::{self, Actor, Kind};
 use super::{World, WorldEvent};
 use crate::heap::{MS, Nanos};
@@ -61,7 +62,10 @@ impl World {
         let durable = next.is_some_and(trace::makes_durable);
         let told = || next.map_or_else(|| "read or sync".to_owned(), trace::operation);
         let op = self.story.is_some().then(told).unwrap_or_default();
+        let peeked = node.platter.peek_in(lane, choice);
+        let transfer = peeked.map_or(Transfer::Nothing, |op| Transfer::of(&op.kind));
         let Some(completion) = node.platter.step_lane(lane, choice) else { return };
+        self.count_disk(id, transfer, &completion.result);
         let kind = if durable && completion.result.is_ok() { Kind::Sync } else { Kind::Disk };
         self.tell_as(kind, Actor::Node(id), || {
             format!("disk: {op} -> {}", trace::result(&completion.result))

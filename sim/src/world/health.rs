@@ -124,8 +124,12 @@ impl World {
             return;
         }
         let applied = |node: &Node| node.shard.node().metadata().end().0;
-        let newest = self.nodes.iter().filter(|node| node.up).map(applied).max();
         let serves = |node: &&Node| node.up && (node.listening || node.stopping);
+        let state = |node: &Node| (node.life, serves(&node), applied(node));
+        if !self.ledger.configs.propagation.has_changed(self.nodes.iter().map(state)) {
+            return;
+        }
+        let newest = self.nodes.iter().filter(|node| node.up).map(applied).max();
         let oldest = self.nodes.iter().filter(serves).map(applied).min();
         let now = self.wall_ms();
         let propagation = &mut self.ledger.configs.propagation;

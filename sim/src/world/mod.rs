@@ -26,7 +26,8 @@
 //! | `census`, `auditor` | the same for transactions, tables, offsets and settings |
 //! | `share_audit`, `streams_audit` | last members, who must get every record and every task |
 //! | `kafka_audit` | the records of groups against Kafka's rules for loading them |
-//! | `share_costs` | what a share group reads for a backlog, and what its members keep |
+//! | `share_costs` | a share group that polls a backlog, and what its members keep |
+//! | `costs` | what nodes read, write, send and hold, against its bounds |
 //! | `replay_audit` | the progress of slow consumers of offloaded records, and their downloads |
 //! | `pressure_audit` | tiered records on a full disk |
 //! | `index_audit` | index files against their segments |
@@ -59,6 +60,7 @@ mod causes;
 mod census;
 mod change_audit;
 pub mod client;
+mod costs;
 mod cut_audit;
 mod death;
 mod deposed;
@@ -194,6 +196,7 @@ pub struct World {
     /// Copies of disks that may come back.
     old_disks: old_disks::OldDisks,
     levels: levels::Levels,
+    meter: costs::Meter,
     audited: change_audit::Audited,
     advances: advances::Advances,
     /// The schedule of faults.
@@ -284,6 +287,7 @@ impl World {
             watermarks: BTreeMap::new(),
             old_disks: old_disks::OldDisks::default(),
             levels: levels::Levels::default(),
+            meter: costs::Meter::default(),
             audited: change_audit::Audited::default(),
             advances: advances::Advances::default(),
             strikes,

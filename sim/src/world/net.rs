@@ -97,6 +97,7 @@ impl World {
         self.tap_request(conn, &bytes);
         self.flip(conn, &mut bytes);
         self.stall_request(conn, &bytes);
+        self.count_request(conn, &bytes);
         while bytes.len() > 1 && self.net.odds(1, self.scenario.pace.split) {
             let piece = bytes.split_to(1 + self.net.index(bytes.len() - 1));
             self.send_inward(conn, Piece::Bytes(piece));
@@ -326,6 +327,7 @@ impl World {
             NetOp::Dial { node, lane } => self.dial(id, node, lane),
             NetOp::ListenToPeers => self.nodes[id as usize].listening_to_peers = true,
             NetOp::Send { conn, body } => {
+                self.count_response(id, conn, &body);
                 if let Some(link) = self.links.find_mut(conn).filter(|l| l.life.is_some()) {
                     link.queue(body);
                     self.take_soon(conn);

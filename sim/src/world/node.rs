@@ -23,7 +23,7 @@ use sordini_core::seam::{
 };
 use sordini_core::shard::Shard;
 use sordini_log::disk::Lane;
-use sordini_log::{LogId, Offset, Room};
+use sordini_log::{LogId, Mono, Offset, Room};
 use sordini_marks::MarkCounts;
 use std::fmt;
 use std::sync::Arc;
@@ -136,6 +136,8 @@ pub struct Node {
     turn_due: bool,
     /// The earliest timer in the heap.
     timer_at: Nanos,
+    /// The deadline of the process after its last turn.
+    deadline: Option<Mono>,
     pub(super) turns: Chance,
     pub(super) disk: Chance,
     seeds: Chance,
@@ -206,6 +208,7 @@ impl Node {
             jobs_due: 0,
             turn_due: false,
             timer_at: Nanos::MAX,
+            deadline: None,
             turns: Chance::of(seed, who, Purpose::Turns),
             disk: Chance::of(seed, who, Purpose::Disk),
             seeds: Chance::of(seed, who, Purpose::Seed),
@@ -424,6 +427,7 @@ impl World {
             self.check_manifests(id)?;
             self.start_store(id)?;
         }
+        self.count_turn(id);
         self.tell_stands(id);
         if let Some(what) = self.nodes[id as usize].platter.destroyed() {
             return Err(Failure::new("others_files_kept", format!("node {id}: {what}")));
@@ -530,7 +534,8 @@ impl World {
         }
         self.start_work(id);
         let node = &mut self.nodes[id as usize];
-        if let Some(mono) = node.shard.deadline() {
+        node.deadline = node.shard.deadline();
+        if let Some(mono) = node.deadline {
             let at = node.timer(node.clock.when(mono).max(self.now + 1), self.now);
             if at < node.timer_at {
                 node.timer_at = at;
@@ -548,7 +553,7 @@ impl World {
             return; // an earlier one came in between, or it belongs to another life
         }
         node.timer_at = Nanos::MAX;
-        let Some(mono) = node.shard.deadline() else { return };
+        let Some(mono) = node.deadline else { return };
         let at = node.clock.when(mono);
         if at <= self.now || node.timers_early > 0 {
             self.deliver(id, Event::Tick);

@@ -82,11 +82,11 @@ impl World {
             let end = replicas[0].1.end();
             replicas.iter().all(|(_, p)| p.end() == end && p.high_watermark() == end)
         };
-        let is_written = |node: &Node| node.shard.node().storage().holdings().unwritten_bytes == 0;
-        self.is_whole()
+        let is_written = |node: &Node| node.shard.node().storage().levels().unwritten_bytes == 0;
+        self.members().all(is_written)
+            && self.is_whole()
             && self.is_led()
             && self.replicas_by_log().values().all(is_level)
-            && self.members().all(is_written)
     }
 }
 

@@ -45,7 +45,7 @@ pub struct Replicas {
     /// The most that any replica of a log on a node has had durably.
     synced: BTreeMap<(LogId, u32), Offset>,
     /// The replicas of each node at the last check, in the order of their logs.
-    checked: BTreeMap<u32, Vec<Revision>>,
+    checked: Vec<Vec<Revision>>,
 }
 
 /// Changes whenever a replica does. A turn touches few logs, and only those are checked.
@@ -57,6 +57,19 @@ struct Revision {
     steps: u64,
     is_older_copy: bool,
     is_hidden: bool,
+}
+
+impl Revision {
+    fn of(node: &Node, partition: &Partition) -> Revision {
+        Revision {
+            log: partition.log,
+            process: node.life,
+            replica: partition.replicated.replica.me().life,
+            steps: partition.replicated.steps(),
+            is_older_copy: node.is_older_copy,
+            is_hidden: node.is_older_copy && node.is_hidden(),
+        }
+    }
 }
 
 /// What was seen of a log.
@@ -106,9 +119,16 @@ impl World {
         if !self.scenario.cluster || !self.nodes[id as usize].up {
             return Ok(());
         }
+        self.note_unclean_elections(id);
+        let (node, replicas) = (&self.nodes[id as usize], &mut self.replicas);
+        replicas.horizons.observe(node);
+        replicas.checked.resize(self.nodes.len(), Vec::new());
+        let current = node.shard.node().partitions().values().map(|p| Revision::of(node, p));
+        if current.eq(replicas.checked[id as usize].iter().copied()) {
+            return Ok(());
+        }
         let first_epoch = self.scenario.limits.first_leader_epoch;
         let is_calm = self.are_running_nodes_calm() && !self.may_have_lost_replicas();
-        self.note_unclean_elections(id);
         let World { nodes, replicas, looks, .. } = self;
         let node = &nodes[id as usize];
         let broken = |check: &'static str, partition: &Partition, what: String| {
@@ -116,8 +136,7 @@ impl World {
             Err(Failure::new(check, format!("node {id}, {name}: {what}")))
         };
         let partitions = node.shard.node().partitions();
-        replicas.horizons.observe(node);
-        let mut checked = std::mem::take(replicas.checked.entry(id).or_default());
+        let mut checked = std::mem::take(&mut replicas.checked[id as usize]);
         // A replica may sync, acknowledge or vote, and be removed in one turn, hiding that sync.
         if !checked.iter().map(|last| &last.log).eq(partitions.keys()) {
             let is_removed =
@@ -133,14 +152,7 @@ impl World {
         checked.resize(partitions.len(), Revision::default());
         for ((log, partition), last) in partitions.iter().zip(&mut checked) {
             let replica = &partition.replicated.replica;
-            let revision = Revision {
-                log: *log,
-                process: node.life,
-                replica: replica.me().life,
-                steps: partition.replicated.steps(),
-                is_older_copy: node.is_older_copy,
-                is_hidden: node.is_older_copy && node.is_hidden(),
-            };
+            let revision = Revision::of(node, partition);
             if std::mem::replace(last, revision) == revision {
                 continue;
             }
@@ -207,7 +219,7 @@ impl World {
                 return broken(check, partition, what);
             }
         }
-        replicas.checked.insert(id, checked);
+        replicas.checked[id as usize] = checked;
         Ok(())
     }
 

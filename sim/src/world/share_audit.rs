@@ -307,13 +307,14 @@ impl World {
     }
 
     /// A rewound group has the whole partition as its lag, and a deleted one has no offsets.
-    pub(super) fn audit_share_resets(&self) -> Result<(), Failure> {
+    pub(super) fn audit_share_resets(&mut self) -> Result<(), Failure> {
         let Some(name) = &self.configured_share_groups().pop() else { return Ok(()) };
         let mut fork = self.clone();
         let log = (fork.ledger.share_group(name).settings.topics[0].clone(), 0);
         let Some(id) = fork.topic_id(&log.0)? else { return Ok(()) };
         let Some((before, _)) = fork.read_log(&log, all_records)? else { return Ok(()) };
-        fork.audit_share_backlog(&log.0, id)?;
+        fork.poll_share_backlog(&log.0, id)?;
+        self.meter.absorb(&fork.meter);
         fork.audit_share_assignment(&log.0)?;
         let request = (&requests::alter_offsets(name, &log.0, &[before.start]), 0);
         fork.query(CHECK, request, |r: AlterShareGroupOffsetsResponse| require(r.error_code))?;

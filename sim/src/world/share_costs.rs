@@ -1,5 +1,5 @@
-//! What share groups cost, measured with a new group in a fork of the healed world: the bytes that
-//! are read for a backlog, and the partitions that members keep.
+//! What share groups cost, with a new group in a fork of the healed world: small polls of a backlog,
+//! whose reads the cost ledger bounds, and the partitions that members keep.
 
 use super::World;
 use super::audit::{CLOSED, PATIENCE};
@@ -28,16 +28,15 @@ const POLLS: i32 = 30;
 const LOCK_MS: u64 = 30_000;
 
 impl World {
-    /// Small polls read a backlog about once.
-    pub(super) fn audit_share_backlog(&mut self, topic: &str, id: [u8; 16]) -> Result<(), Failure> {
-        let (mut starts, mut stored) = (Vec::new(), 0);
+    /// Takes the oldest records of all partitions in the smallest polls.
+    pub(super) fn poll_share_backlog(&mut self, topic: &str, id: [u8; 16]) -> Result<(), Failure> {
+        let mut starts = Vec::new();
         let mut leaders: BTreeMap<u32, Vec<PartitionKey>> = BTreeMap::new();
         for index in 0..self.partitions_of(topic) {
-            let Some((log, all)) = self.read_log(&(topic.into(), index), batches)? else {
+            let Some((log, _)) = self.read_log(&(topic.into(), index), batches)? else {
                 return Ok(());
             };
             starts.push(log.start);
-            stored += all.iter().map(|batch| batch.size() as u64).sum::<u64>();
             let Some(node) = self.server_of(&Destination::Leader(topic.into(), index))? else {
                 return Ok(());
             };
@@ -45,20 +44,11 @@ impl World {
         }
         let request = (&requests::alter_offsets(GROUP, topic, &starts), 0);
         self.query(CHECK, request, |r: AlterShareGroupOffsetsResponse| require(r.error_code))?;
-        let mut read = 0;
         for (node, keys) in leaders {
-            let so_far = |world: &World| world.nodes[node as usize].shard.node().share_bytes_read();
-            let (before, conn) = (so_far(self), self.connect(None, node));
+            let conn = self.connect(None, node);
             let polled = self.poll_backlog(conn, &keys);
             self.hang_up(conn);
             polled?;
-            read += so_far(self).saturating_sub(before);
-        }
-        // A compaction can void what was read ahead.
-        if read > 3 * stored + 1000 {
-            let what =
-                format!("a share group made brokers read {read} bytes of {topic}'s {stored}");
-            return Err(Failure::new(CHECK, what));
         }
         Ok(())
     }

@@ -106,6 +106,7 @@ pub struct Store {
     lagging_until: Option<Nanos>,
     /// The end of the newest committed metadata, and the keys that they list.
     pub(super) listed: (Offset, BTreeSet<String>),
+    pub(super) listing: super::store_audit::Listing,
     pub(super) cuts: super::cut_audit::Cuts,
     pub(super) uploads: super::upload_audit::Uploads,
     flights: BTreeMap<u64, Flight>,
@@ -154,6 +155,7 @@ impl Store {
             troubled_until: None,
             lagging_until: None,
             listed,
+            listing: Default::default(),
             cuts,
             uploads,
             flights,
@@ -280,6 +282,7 @@ impl World {
         for op in std::mem::take(&mut self.nodes[node as usize].out.store) {
             trace::add(&mut self.hash, &op);
             let (id, trouble) = (op.id, self.store.trouble(node));
+            self.count_store_request(node, &op.request, trouble.is_some());
             let (sent, timeout_ms) = (self.now, op.timeout_ms);
             let flight = |leg| Flight { node, life, id, sent, timeout_ms, leg };
             self.tell(Actor::Node(node), || format!("store request {id}: {}", show(&op.request)));
@@ -343,6 +346,7 @@ impl World {
                     _ => {}
                 }
                 let result = self.store.apply(&request);
+                self.count_download(&result);
                 if result.is_err() && self.reads_expired_chunk(node, life, &request) {
                     self.ledger.tolerates("a read that waits for lagging metadata", true);
                     self.store.lagging_until = Some(self.now + self.ledger.latest(CUT_OFF_MS));

@@ -1,5 +1,9 @@
 //! The check `tiers_whole`: manifests against the bucket, at every commit and at rest.
 
+mod listing;
+
+pub(super) use listing::Listing;
+
 use super::World;
 use super::audit::PATIENCE;
 use super::store::{LATE_MAX, TieredLog, changed_key};
@@ -15,12 +19,13 @@ impl World {
     /// After a node's turn: each manifest is dense, and the bucket has all that it lists.
     pub(super) fn check_manifests(&mut self, id: u32) -> Result<(), Failure> {
         let metadata = self.nodes[id as usize].shard.node().metadata();
-        let (known, listed) = &mut self.store.listed;
+        let known = &mut self.store.listed.0;
         if !self.scenario.broker.remote.is_writable() || metadata.end() <= *known {
             return Ok(());
         }
         let is_restored = std::mem::replace(known, metadata.end()).0 == 0;
-        let (before, mut gaps) = (std::mem::take(listed), Vec::new());
+        let mut gaps = Vec::new();
+        self.store.follow_manifests(metadata)?;
         self.store.owner = metadata.store_owner().unwrap_or_default().number;
         self.store.logs.values_mut().for_each(|log| log.start = None);
         for (place, manifest) in metadata.manifests() {
@@ -32,21 +37,8 @@ impl World {
                 let log = TieredLog { name: topic.name.to_string(), start: Some(manifest.start.0) };
                 self.store.logs.insert(place, log);
             }
-            for chunk in &manifest.chunks {
-                if chunk.bytes == 0 {
-                    gaps.push((place, chunk.name.base.max(manifest.start).0..chunk.next.0));
-                    continue;
-                }
-                let (key, size) =
-                    (chunk.name.key(place), chunk.bytes + u64::from(chunk.footer_bytes));
-                if self.store.stored(&key).map(|o| o.len() as u64) != Some(size) {
-                    return Err(Failure::new(TIERS, format!("{key} is listed, but not stored")));
-                }
-                if !before.contains(&key) {
-                    self.store.uploads.check_added(place, chunk.name)?;
-                    self.store.ever_listed.insert(key.clone());
-                }
-                self.store.listed.1.insert(key);
+            for chunk in manifest.chunks.iter().filter(|chunk| chunk.bytes == 0) {
+                gaps.push((place, chunk.name.base.max(manifest.start).0..chunk.next.0));
             }
             self.store.uploads.on_manifest(place, manifest);
         }

@@ -20,6 +20,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 const FIRST: u64 = 1 << 62;
 /// Bytes that the kernel takes before the receiver has them.
 const SEND_BUFFER_BYTES: u64 = 16 << 10;
+/// The control channel's bytes are reported as sent in steps of this size. Nothing waits for that
+/// below the 16 MiB at which messages are dropped, and each report would cost a turn.
+const CONTROL_REPORT_BYTES: u64 = 16 << 10;
 /// A slower dial fails after this time. The core relies on that: in production, the TCP and the TLS
 /// handshake have a second each.
 const DIAL_TIMEOUT: Nanos = 2000 * MS;
@@ -213,6 +216,9 @@ impl World {
     fn fill_send_buffer(&mut self, conn: u64) {
         let Some(wire) = self.wires.all.get_mut(&conn) else { return };
         let unsent = wire.queued.saturating_sub(SEND_BUFFER_BYTES);
+        if wire.lane == Lane::Words && wire.unsent - unsent < CONTROL_REPORT_BYTES {
+            return;
+        }
         let bytes = std::mem::replace(&mut wire.unsent, unsent) - unsent;
         let (node, life) = wire.from;
         if bytes > 0 && life == Some(self.nodes[node as usize].life) {
@@ -239,7 +245,7 @@ impl World {
 
     /// A node sends something to another one.
     pub(super) fn say(&mut self, conn: ConnId, body: Body) {
-        let mut bytes = BytesMut::new();
+        let mut bytes = BytesMut::with_capacity(body.len() as usize);
         for part in body.parts {
             let (Part::Memory(part) | Part::Secret(Hidden(part))) = part else {
                 unreachable!("nodes send each other no files")
@@ -250,6 +256,10 @@ impl World {
             self.wires.all.get(&conn.0)
         {
             self.check_sent_levels([(*from, *a), (*to, *b)], &bytes);
+        }
+        if let Some(wire) = self.wires.all.get(&conn.0) {
+            let (from, lane, queued) = (wire.from.0, wire.lane, wire.queued);
+            self.count_message(from, lane, bytes.len() as u64, queued);
         }
         self.push_piece(conn.0, Piece::Bytes(bytes));
         self.fill_send_buffer(conn.0);
