@@ -138,6 +138,7 @@ impl World {
 
     fn idle_without(&mut self, victim: u32) -> Result<(), Failure> {
         self.tell(Actor::World, || format!("node {victim} stops for good, and clients then leave"));
+        self.watch_advances(false);
         self.ledger.fleet.operator = Some(u32::MAX); // its restarts would be further faults
         self.down(victim, Death::Kill);
         for id in 0..self.clients.len() {
