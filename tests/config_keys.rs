@@ -124,7 +124,9 @@ fn values_that_are_satisfied_are_accepted_and_others_refused() {
 
 /// The keys that take effect in a file.
 fn given_keys() -> impl Iterator<Item = &'static Row> {
-    rows().filter(|row| row.fate == Fate::Obeyed && row.name != "broker.decommission")
+    rows().filter(|row| {
+        row.fate == Fate::Obeyed && !["broker.decommission", "broker.demoted"].contains(&row.name)
+    })
 }
 
 #[test]

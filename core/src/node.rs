@@ -4,6 +4,7 @@
 //! higher one is returned as an event, and handled here. Handlers and the shard call the
 //! components directly.
 
+mod balancing;
 mod batch_sizes;
 mod clients;
 mod compat;
@@ -40,7 +41,7 @@ use crate::peers::Peers;
 use crate::peers::listeners::Listeners;
 use crate::read::Reads;
 use crate::replicas::Replicas;
-use crate::seam::{Completion, DiskError, Done, FileSlice, Lane, Outbox};
+use crate::seam::{Completion, DiskError, DiskErrorKind, Done, FileSlice, Lane, Outbox};
 use crate::validation::Unfit;
 use crate::waits::{Served, Wait, Waits};
 use batch_sizes::BatchSizes;
@@ -144,6 +145,9 @@ impl Node {
         let result = completion.result;
         if let Err(error) = &result {
             self.replicas.health.read_failed(error);
+            if error.kind == DiskErrorKind::Io {
+                self.replicas.load.on_disk_error(ctx.now.mono);
+            }
         }
         let Some(ticket) = self.replicas.disk_tasks.complete(&self.replicas.partitions, number)
         else {
@@ -159,6 +163,7 @@ impl Node {
                 else {
                     return;
                 };
+                self.replicas.load.on_disk_error(ctx.now.mono);
                 let corrupt = self.replicas.mark_corrupt(ctx, damage);
                 if corrupt.is_replicated {
                     self.drive(ctx, corrupt.log);
@@ -293,6 +298,7 @@ impl Node {
         self.expire_requests(ctx);
         self.report_lost_leaders(ctx);
         self.cluster_tick(ctx);
+        self.continue_balancing(ctx);
         self.replicas.producer_count.continue_count(
             &self.replicas.partitions,
             &self.local.limits,
@@ -320,6 +326,7 @@ impl Node {
         self.replicate(ctx);
         self.advance_transfers(ctx);
         self.replicas.flush_storage(&self.local, &self.waits, ctx);
+        self.replicas.time_sync(ctx.now.mono);
     }
 
     /// When the node wants a tick.
@@ -329,6 +336,7 @@ impl Node {
             self.replicas.scan_deadline(),
             self.waits.deadline(),
             self.cluster_deadline(),
+            self.balance_deadline(),
             self.coordinators.deadline(),
             self.coordinators.has_share_messages().then_some(Mono::default()),
             self.deliveries.deadline(),
@@ -403,6 +411,7 @@ impl Node {
             match note {
                 Note::Recovered(found) => self.on_recovered(ctx, *found),
                 Note::Durable(through) => {
+                    self.replicas.load.on_durable(ctx.now.mono);
                     if matches!(self.local.stage, Stage::Starting(batch) if batch <= through) {
                         self.open(ctx);
                     }

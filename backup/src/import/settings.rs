@@ -21,8 +21,9 @@ const REPLICATION_FACTOR: &str = "replication.factor";
 
 /// Broker and topic configs that concern the old cluster's nodes and reassignments. In the new one
 /// they would drain nodes of the same IDs, admit hosts, or slow down the copying of replicas.
-pub const NOT_CARRIED: [&str; 8] = [
+pub const NOT_CARRIED: [&str; 9] = [
     "broker.decommission",
+    "broker.demoted",
     "cordoned.log.dirs",
     "peer.join.hosts",
     throttle::MOVE_RATE,

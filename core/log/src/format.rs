@@ -92,6 +92,7 @@ pub const FORMATS: &[Format] = &[
     Format { released: None, parts: &[
         (Part::ShareWindow, 1),
         (Part::Section(section::METADATA), 5), (Part::Record(53), 0),
+        (Part::Section(section::METADATA), 6), (Part::Record(60), 0),
     ] },
 ];
 

@@ -79,6 +79,16 @@ table! {
     Compacted "compacted segments replaced the originals";
     Mended "lost records were repaired from a replica";
     CleaningGivenUp "a compaction was aborted";
+    NodeLost "an unreachable node was marked as lost";
+    NodeDemoted "a node was marked as slow, flapping or failing";
+    BalanceBraked "a brake kept a node from being marked";
+    VoteMoved "a vote on the metadata went to another rack, or left a dead node";
+    ReplicaReplaced "the balancer began to replace a replica of a lost or drained node";
+    RackRestored "the balancer began to move a replica to a better rack";
+    DiskRelieved "the balancer began to move a replica off a full disk";
+    LeaderBalanced "the balancer changed a preferred leader";
+    ReplicaBalanced "the balancer began to move a replica to even out the load";
+    MoveCancelled "the controller cancelled a move";
     LogRested "an idle partition became quiescent";
     LogWoken "a quiescent partition woke because a node joined or left";
     LeaderResigned "a leader stepped down and asked a follower to take over";

@@ -925,4 +925,54 @@ pub const MUTANTS: &[Mutant] = &[
         change: "a deposed controller does not report its accepted changes as unconfirmed",
         known_from: "any log that takes a proposal for its commit",
     },
+    Mutant {
+        id: "V01",
+        change: "the balancer ignores running moves",
+        known_from: "redpanda#29241, #5839",
+    },
+    Mutant {
+        id: "V02",
+        change: "the balancer's load goals have no margin",
+        known_from: "any balancer that moves load to whichever node has less",
+    },
+    Mutant {
+        id: "V03",
+        change: "rack spread is not restored on a node that was down",
+        known_from: "any repair that forgets the rack that returned",
+    },
+    Mutant {
+        id: "V04",
+        change: "space counts as free once a move is planned, and running copies take none",
+        known_from: "any planner that frees space early",
+    },
+    Mutant {
+        id: "V05",
+        change: "a new controller restarts the clock of an unreachable node",
+        known_from: "any timer that is not stored",
+    },
+    Mutant {
+        id: "V06",
+        change: "a restarted or unreachable node counts as idle",
+        known_from: "redpanda#2092, #18497",
+    },
+    Mutant {
+        id: "V07",
+        change: "the balancer has no brakes against a shared cause",
+        known_from: "any detector that judges each node alone",
+    },
+    Mutant {
+        id: "V08",
+        change: "an explanation omits cool-downs and pins",
+        known_from: "any dry run with rules of its own",
+    },
+    Mutant {
+        id: "V09",
+        change: "metadata voters ignore racks",
+        known_from: "any quorum that is chosen by node ID",
+    },
+    Mutant {
+        id: "V10",
+        change: "a lost node keeps its metadata vote",
+        known_from: "any replacement of partitions alone",
+    },
 ];

@@ -16,7 +16,7 @@ pub(crate) use levels::{enforce_level, is_supported};
 
 use crate::base::ConnId;
 use crate::context::{Local, TurnContext};
-use crate::metadata::members::voter_count;
+use crate::metadata::members::founding_members;
 use crate::peers::Peers;
 use crate::peers::frame::{Directory, Frame, Handshake, Hello};
 use crate::peers::history::{History, Position};
@@ -331,14 +331,13 @@ impl Admission {
         if !is_first || !peers.is_admitted || replicas.partitions.metadata_replicas().version > 0 {
             return None;
         }
-        let mut voters = vec![replicas.partitions.directory_id().first_replica(local.me())];
+        let own = replicas.partitions.directory_id().first_replica(local.me());
+        let mut founders = vec![(own, local.config.rack.as_deref())];
         for node in peers.nodes() {
             let hello = peers.hello(node).filter(|hello| hello.members == 0)?;
-            voters.push(hello.directory().first_replica(node));
+            founders.push((hello.directory().first_replica(node), hello.rack.as_deref()));
         }
-        voters.sort_unstable();
-        let learners = voters.split_off(voter_count(voters.len()));
-        let members = Configuration { version: 1, voters, learners, ..Configuration::default() };
+        let members = founding_members(founders);
         peers.say_all(&Frame::Members(members.clone()));
         Some(members)
     }

@@ -6,11 +6,14 @@
 //!
 //! A node that has lost contact with the controller responds itself, with NOT_LEADER_OR_FOLLOWER
 //! and the voters that it knows. With Sordini's tagged field, any node responds with its status of
-//! the object store instead.
+//! the object store instead. With another one, the controller answers a question about [`balance`].
+
+mod balance;
 
 use super::refusal::Refusal;
 use super::{Stop, needs_controller};
 use crate::acl::Operation;
+use crate::base::balance::BalanceRequest;
 use crate::base::store_status::Tagged;
 use crate::base::{Call, Condition};
 use crate::metadata::settings::elements;
@@ -57,6 +60,9 @@ pub fn handle(
     if <()>::from_tags(&request.unknown_tags).is_some() {
         let unknown_tags = node.full_store_status(ctx.now.mono).to_tags();
         return Ok(Served::now(DescribeQuorumResponse { unknown_tags, ..Default::default() }));
+    }
+    if let Some(question) = BalanceRequest::from_tags(&request.unknown_tags) {
+        return balance::handle(node, ctx, question);
     }
     if !node.replicas.health.is_cut_off() {
         needs_controller(node)?;

@@ -192,6 +192,10 @@ fn elect(
         _ if leader < 0 || !isr.contains(&preferred) => {
             refused(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE)
         }
+        _ if admin.metadata().is_demoted(NodeId(preferred)) => Err(Refusal::new(
+            ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
+            format!("Node {preferred} is demoted. See `sordini cluster balance explain`"),
+        )),
         _ if changes_preferred(partition) => Err(Refusal::new(
             ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
             "A reassignment is changing the preferred replica. Repeat the election afterwards",

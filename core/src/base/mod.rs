@@ -1,6 +1,8 @@
 //! Definitions that every layer uses, and that depend on nothing else in this crate.
 
+pub mod balance;
 mod condition;
+pub(crate) mod episodes;
 pub(crate) mod identity;
 mod ids;
 mod need;

@@ -306,6 +306,10 @@ impl BrokerConfig {
         connections.check(listeners.len())?;
         let log_dir = dir(text("log.dirs").or(text("log.dir")))?;
         let cordoned = text(CORDONED).unwrap_or_default();
+        if flag(super::balance::DEMOTED) {
+            let why = "It can only be set dynamically; run `sordini cluster demote`.";
+            return Err(GivenError::Refused { name: super::balance::DEMOTED.into(), why });
+        }
         if flag(DECOMMISSION) {
             let why = "It can only be set dynamically; run `sordini cluster decommission`.";
             return Err(GivenError::Refused { name: DECOMMISSION.into(), why });

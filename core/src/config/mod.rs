@@ -3,6 +3,7 @@
 //! A value is looked up where Kafka looks it up, nearest first: set on the topic, set on this broker while
 //! it runs, set for all brokers while they run, given at the start, default.
 
+pub mod balance;
 pub mod batch_size;
 pub mod broker;
 pub mod client_metrics;

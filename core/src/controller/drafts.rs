@@ -1,13 +1,14 @@
 //! Proposes metadata changes: a handler drafts records, and this appends them.
 
 use super::Controller;
+use super::balancer::Balancer;
 use crate::auth::confidence::Confidence;
 use crate::base::{Condition, ListenerId, Need};
 use crate::config::broker::BrokerConfig;
 use crate::context::{Local, TurnContext};
 use crate::counts::Traffic;
 use crate::metadata::draft::{Admin, Broker, Draft, Drafted, PartitionFacts};
-use crate::metadata::{Metadata, MetadataRecord};
+use crate::metadata::{Metadata, MetadataRecord, Partition};
 use crate::partition::replica::TICK_MS;
 use crate::peers::Peers;
 use crate::quota::{self, Client, Limit, Meters};
@@ -29,7 +30,7 @@ pub(crate) struct Drafting<'a> {
 /// What the node knows of partitions and peers, for responses.
 struct Facts<'a> {
     replicas: &'a Replicas,
-
+    balancer: &'a Balancer,
     peers: &'a Peers,
     config: &'a BrokerConfig,
     is_cut_off: bool,
@@ -94,6 +95,14 @@ impl PartitionFacts for Facts<'_> {
         self.peers.profile(node).map(|profile| (&*profile.log_dir, profile.is_cordoned))
     }
 
+    fn fullness(&self, node: NodeId) -> usize {
+        self.balancer.fullness(node)
+    }
+
+    fn reported_bytes(&self, partition: &Partition) -> u64 {
+        self.balancer.reported_bytes(partition)
+    }
+
     fn controller(&self) -> Option<NodeId> {
         self.leader(LogId::METADATA).map(|(node, _)| node)
     }
@@ -123,8 +132,9 @@ impl Controller {
     ) -> (R, Need) {
         replicas.partitions.note_read(ctx, LogId::METADATA);
         let change = |admin: &mut Admin<'_>| admin.widening_after_cancellation(change);
+        let own = (Some(&mut self.proposed), &self.balancer);
         let (answer, drafted, _) =
-            lend_metadata(Some(&mut self.proposed), replicas, local, peers, drafting, ctx, change);
+            lend_metadata(own, replicas, local, peers, drafting, ctx, change);
         if !drafted.is_empty() {
             replicas.append_metadata(ctx.now, &drafted);
             assert_eq!(replicas.partition(LogId::METADATA).end(), self.proposed.end());
@@ -143,7 +153,7 @@ impl Controller {
         read: impl FnOnce(&mut Admin<'_>) -> R,
     ) -> Option<R> {
         let (answer, _, wants_change) =
-            lend_metadata(None, replicas, local, peers, drafting, ctx, read);
+            lend_metadata((None, &self.balancer), replicas, local, peers, drafting, ctx, read);
         (!wants_change).then_some(answer)
     }
 
@@ -174,7 +184,7 @@ impl Controller {
 /// Lends the proposed metadata, or without them the committed ones. Also returns the new records,
 /// and whether a reader wanted a change.
 fn lend_metadata<R>(
-    proposed: Option<&mut Metadata>,
+    (proposed, balancer): (Option<&mut Metadata>, &Balancer),
     replicas: &Replicas,
     local: &Local,
     peers: &Peers,
@@ -190,7 +200,7 @@ fn lend_metadata<R>(
         (storage.batch_bytes_max(), storage.room() == Room::ReadOnly);
     // Proposed partitions have no replica yet.
     let held = replicas.partitions.len() + replicas.metadata.tail().len();
-    let facts = Facts { replicas, peers, config, is_cut_off };
+    let facts = Facts { replicas, balancer, peers, config, is_cut_off };
     let may_change = proposed.is_some();
     let draft = match proposed {
         Some(proposed) => Draft::new(proposed, drafting.rng, batch_bytes_max),

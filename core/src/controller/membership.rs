@@ -172,6 +172,7 @@ impl Controller {
             let changing = self.proposed.changing_among(running.iter().chain(&reported));
             let progress = &self.reassignments.progress;
             let (free, mut begun) = (LazyCell::new(|| self.free_copies(replicas, local, peers)), 0);
+            let mut space = None;
             let next = |(topic, index, log): (TopicId, i32, LogId)| {
                 let place = (topic, index);
                 self.rebuild_step(place, losses.remove(&place)).or_else(|| {
@@ -183,7 +184,13 @@ impl Controller {
                         return None;
                     }
                     let record = self.proposed.next_members(place, progress.get(&log)?, is_up)?;
-                    begun += usize::from(waiting.is_some());
+                    if let Some(partition) = waiting {
+                        let balancer = &self.balancer;
+                        let space =
+                            space.get_or_insert_with(|| balancer.free_space(&self.proposed));
+                        balancer.reserve(space, partition).then_some(())?;
+                        begun += 1;
+                    }
                     Some(record)
                 })
             };
@@ -277,6 +284,7 @@ impl Controller {
             if !is_named {
                 admin.found_cluster();
                 admin.raise_level(level);
+                admin.found_balancer();
             }
             if !is_enrolled {
                 admin.enrol(&members);
@@ -294,6 +302,7 @@ impl Controller {
         self.reassignments.progress.clear();
         self.reassignments.losses.clear();
         self.resizing = Resizing::default();
+        self.balancer.resign();
     }
 }
 

@@ -7,6 +7,7 @@
 //! all are new, the one with the lowest id names the voters. After that only the log changes them:
 //! a lost directory returns as a new replica ([`membership`]).
 
+mod balancer;
 mod drafts;
 pub(crate) mod forwarding;
 pub(crate) mod internal_topics;
@@ -21,6 +22,7 @@ mod unclean;
 pub(crate) use drafts::Drafting;
 
 use crate::metadata::Metadata;
+use balancer::Balancer;
 use forwarding::Forwarding;
 use membership::Reassignments;
 use resizing::Resizing;
@@ -38,6 +40,7 @@ pub(crate) struct Controller {
     proposed: Metadata,
     reassignments: Reassignments,
     resizing: Resizing,
+    balancer: Balancer,
     unclean: UncleanElections,
     forwarding: Forwarding,
     /// How far each peer has applied the metadata.
@@ -56,6 +59,7 @@ impl Controller {
             proposed: Metadata::new(),
             reassignments: Reassignments::default(),
             resizing: Resizing::default(),
+            balancer: Balancer::default(),
             unclean: UncleanElections::default(),
             forwarding: Forwarding::default(),
             applied: BTreeMap::new(),

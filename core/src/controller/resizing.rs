@@ -1,17 +1,20 @@
 //! Reassignments that the controller begins by itself: it grows topics to their
-//! `replication.factor`, drains and removes decommissioned nodes, and replaces the replicas of dead
-//! ones.
+//! `replication.factor`, drains and removes decommissioned nodes, all within the disk limits. Below
+//! the [balancer](super::balancer)'s feature level it also replaces dead nodes.
 //!
 //! What is wanted is stored in the metadata, so a new controller continues where the last stopped.
 
 use super::internal_topics::INTERNAL_REPLICAS;
 use super::{Controller, Drafting};
+use crate::base::balance::{Mark, Reason};
 use crate::config::lookup::Lookup;
 use crate::config::throttle::MOVE_RATE;
 use crate::context::{Local, TurnContext};
+use crate::metadata::balance::MoveNote;
 use crate::metadata::members::nodes::PeerEntry;
-use crate::metadata::placement::planner::{self, Layout, Node, Role, Scope};
-use crate::metadata::{Admin, FeatureLevel, MetadataRecord, NodeId, Partition, Resource, Topic};
+use crate::metadata::placement::planner::{self, Layout, Node, Role, Scope, Space};
+use crate::metadata::{Admin, FeatureLevel, MetadataRecord, NodeId, Partition, PartitionId};
+use crate::metadata::{Resource, Topic};
 use crate::peers::Peers;
 use crate::replicas::Replicas;
 use crate::seam::Fact;
@@ -35,6 +38,15 @@ pub(super) struct Resizing {
     blocked: BTreeSet<NodeId>,
     /// Whether a reassignment has run under the current `reassignment.throttled.rate`.
     has_throttled: bool,
+    /// Whether a topic lacked replicas at the last plan.
+    grows: bool,
+}
+
+impl Resizing {
+    /// A node has reported its load, and may have room now.
+    pub fn on_report(&mut self) {
+        self.planned.take_if(|_| self.grows);
+    }
 }
 
 impl Controller {
@@ -49,9 +61,16 @@ impl Controller {
     ) {
         self.find_dead_nodes(local, peers, ctx);
         let mut nodes = self.planner_nodes(replicas, local, peers);
+        if let Some(vote) = self.vote_of_dead_node(&nodes) {
+            self.move_vote(replicas, local, peers, drafting, ctx, vote);
+        }
         for node in &mut nodes {
+            let trouble = self.proposed.balance().marks(node.id).and_then(|marks| marks.trouble);
             if self.proposed.is_leaving(node.id) || self.resizing.dead.contains(&node.id) {
                 node.role = Role::Leaving;
+            } else if node.role == Role::Open && matches!(trouble, Some(Mark::Slow | Mark::Failing))
+            {
+                node.role = Role::Cordoned;
             }
         }
         let drains = nodes.iter().any(|node| node.role == Role::Leaving);
@@ -65,9 +84,16 @@ impl Controller {
             let wanted = self.proposed.wanted_replicas(topic);
             wanted.is_some_and(|wanted| topic.partitions.iter().any(|p| p.replicas.len() < wanted))
         };
-        if drains || self.proposed.topics().any(grows) {
+        self.resizing.grows = self.proposed.topics().any(grows);
+        if drains || self.resizing.grows {
+            let has_limits = self.proposed.has_balancer();
+            let space = has_limits.then(|| self.space(replicas, local, peers, ctx.now)).flatten();
+            if has_limits && space.is_none() {
+                self.resizing.planned = None;
+                return;
+            }
             self.propose(replicas, local, peers, drafting, ctx, |admin| {
-                admin.begin_required_moves(&nodes)
+                admin.begin_required_moves(&nodes, space)
             });
         }
         self.report_blocked_nodes(&nodes, ctx);
@@ -111,7 +137,8 @@ impl Controller {
         let (now, Resizing { silent, dead, .. }) = (ctx.now.mono, &mut self.resizing);
         let nodes = self.proposed.nodes().keys().filter(|node| !is_reachable(local, peers, **node));
         *silent = nodes.map(|node| (*node, silent.get(node).copied().unwrap_or(now))).collect();
-        if silent.is_empty() || self.proposed.feature_level() < FeatureLevel::JOIN {
+        let is_possible = self.proposed.feature_level() >= FeatureLevel::JOIN;
+        if silent.is_empty() || !is_possible || self.proposed.has_balancer() {
             return dead.clear();
         }
         let lookup = Lookup { metadata: &self.proposed, config: &local.config };
@@ -125,6 +152,17 @@ impl Controller {
                 node.0
             )));
         }
+    }
+
+    /// A dead voter of the metadata log, and a healthy learner that can take its place.
+    fn vote_of_dead_node(&self, nodes: &[Node]) -> Option<(NodeId, NodeId)> {
+        let (members, dead) = (self.proposed.members(), &self.resizing.dead);
+        let from = members.voters.iter().map(|id| id.node).find(|node| dead.contains(node))?;
+        let is_fit = |id: &NodeId| {
+            nodes.iter().any(|node| node.id == *id && node.role != Role::Down)
+                && !self.proposed.is_leaving(*id)
+        };
+        Some((from, members.learners.iter().map(|id| id.node).find(is_fit)?))
     }
 
     /// Warns when a decommissioning cannot continue without the operator.
@@ -194,7 +232,7 @@ pub(super) fn is_healthy(replicas: &Replicas, local: &Local, peers: &Peers, node
 }
 
 impl Admin<'_> {
-    fn begin_required_moves(&mut self, nodes: &[Node]) {
+    fn begin_required_moves(&mut self, nodes: &[Node], space: Option<Space>) {
         let metadata = self.metadata();
         let staying = nodes.iter().filter(|node| !metadata.is_leaving(node.id)).count();
         let is_leaving = |id: &NodeId| nodes.iter().any(|n| n.id == *id && n.role == Role::Leaving);
@@ -210,9 +248,25 @@ impl Admin<'_> {
             };
             (if topic.internal() { wanted.min(staying) } else { wanted }, is_pinned)
         };
-        for record in self.plan_moves(nodes, shape) {
+        let explain = |(place, target): (PartitionId, Vec<NodeId>)| {
+            let partition = metadata.partition_at(place).expect("it was planned");
+            let (reason, detail) = match partition.destination().into_iter().find(is_leaving) {
+                Some(node) => (Reason::Decommission, format!("node {} is decommissioned", node.0)),
+                None => (Reason::ReplicationFactor, "the topic lacks replicas".to_owned()),
+            };
+            // An operator's reassignment stays theirs, so that it is never cancelled.
+            let is_operators = !partition.target.is_empty()
+                && metadata.balance().reason(partition.log) == Reason::Operator;
+            let reason = if is_operators { Reason::Operator } else { reason };
+            let bytes = self.partitions.reported_bytes(partition);
+            (place, target, MoveNote { reason, bytes, is_charged: false, detail })
+        };
+        let moves: Vec<_> = self.plan_moves(nodes, space, shape).into_iter().map(explain).collect();
+        for (place, target, note) in moves {
             // The rest follows with the next plan, since this one changes the metadata.
-            self.put_move(record);
+            if self.has_room_for_move(&note) {
+                self.put_move(place, target, note);
+            }
         }
     }
 
@@ -245,7 +299,11 @@ impl Admin<'_> {
         let shape = |topic: &Topic, _, partition: &Partition| {
             (partition.destination().len().max(replicas), !topic.internal())
         };
-        self.plan_moves(&nodes, shape).into_iter().for_each(|record| self.put_move(record));
+        for ((topic, partition), target) in self.plan_moves(&nodes, None, shape) {
+            if self.draft.has_room(1, 4 * nodes.len()) {
+                self.draft.put(MetadataRecord::PartitionMoves { topic, partition, target });
+            }
+        }
     }
 
     /// `shape` gets a topic's `replication.factor`, and says how many replicas a partition should
@@ -253,8 +311,9 @@ impl Admin<'_> {
     fn plan_moves(
         &self,
         nodes: &[Node],
+        space: Option<Space>,
         shape: impl Fn(&Topic, usize, &Partition) -> (usize, bool),
-    ) -> Vec<MetadataRecord> {
+    ) -> Vec<(PartitionId, Vec<NodeId>)> {
         let (mut places, mut layouts) = (Vec::new(), Vec::new());
         for (number, topic) in self.metadata().topics().enumerate() {
             let factor = self.metadata().wanted_replicas(topic).unwrap_or(0);
@@ -265,16 +324,7 @@ impl Admin<'_> {
                 layouts.push(Layout { topic: number, replicas, wanted, is_pinned });
             }
         }
-        let record = |(at, target): (usize, _)| {
-            let (topic, partition) = places[at];
-            MetadataRecord::PartitionMoves { topic, partition, target }
-        };
-        planner::plan(nodes, &layouts, Scope::Required).into_iter().map(record).collect()
-    }
-
-    fn put_move(&mut self, record: MetadataRecord) {
-        if self.draft.has_room(1, 4 * self.metadata().nodes().len()) {
-            self.draft.put(record);
-        }
+        let moves = planner::plan_within(nodes, &layouts, Scope::Required, space);
+        moves.into_iter().map(|(at, target)| (places[at], target)).collect()
     }
 }

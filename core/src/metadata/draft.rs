@@ -185,6 +185,14 @@ pub trait PartitionFacts {
     fn log_dir(&self, _node: NodeId) -> Option<(&str, bool)> {
         None
     }
+    /// How many of its two limits a node's disk is above, as reported to the controller.
+    fn fullness(&self, _node: NodeId) -> usize {
+        0
+    }
+    /// The local bytes of a partition, as reported to the controller.
+    fn reported_bytes(&self, _partition: &super::Partition) -> u64 {
+        0
+    }
     /// Who decides about the metadata.
     fn controller(&self) -> Option<NodeId>;
     /// All nodes that live, for clients that came through this listener; sorted.

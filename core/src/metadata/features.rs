@@ -37,6 +37,8 @@ impl FeatureLevel {
     pub const CUSTODY: FeatureLevel = FeatureLevel(4);
     /// Batches beyond `journal.file.bytes`, which the followers of earlier levels refuse.
     pub const LARGE_BATCHES: FeatureLevel = FeatureLevel(4);
+    /// Load reports, marks and the reasons of moves; version 6 of the metadata section.
+    pub const BALANCING: FeatureLevel = FeatureLevel(4);
     /// The highest level that this build supports. Nothing may be gated on it, because it moves.
     pub const LATEST: FeatureLevel = FeatureLevel(4);
 
@@ -173,6 +175,7 @@ impl MetadataRecord {
                 FeatureLevel::STORE_REPAIR
             }
             Custody { .. } => FeatureLevel::CUSTODY,
+            Balance { .. } => FeatureLevel::BALANCING,
             StoreClaimed { .. } | ManifestUpdated { .. } | CutsKept { .. } => FeatureLevel::TIERING,
         }
     }

@@ -9,11 +9,14 @@
 
 pub mod nodes;
 
+use super::balance::MoveNote;
 use super::settings::WANTED_REPLICAS;
 use super::topics::{NAME_LEN_MAX, TopicError};
 use super::{Admin, Metadata, MetadataRecord, NodeId, Partition, RecordError, Resource, TopicId};
+use crate::base::balance::Reason;
 use crate::base::{DirectoryId, Incarnation};
 use nodes::PeerEntry;
+use sordini_mutant::mutant;
 use sordini_raft::consensus::{Configuration, ReplicaId};
 
 /// The lower bits of a replica's life; a data directory's has zeros there.
@@ -108,6 +111,22 @@ const VOTERS_MAX: usize = 5;
 /// than one fewer.
 pub fn voter_count(nodes: usize) -> usize {
     if nodes <= 2 { nodes } else { ((nodes - 1) | 1).min(VOTERS_MAX) }
+}
+
+/// The first members of the metadata log: the lowest nodes vote, as far as that spreads the votes
+/// over the racks.
+pub(crate) fn founding_members(mut rest: Vec<(ReplicaId, Option<&str>)>) -> Configuration {
+    rest.sort_unstable();
+    let mut chosen: Vec<(ReplicaId, Option<&str>)> = Vec::new();
+    for _ in 0..voter_count(rest.len()) {
+        let votes =
+            |rack: Option<&str>| chosen.iter().filter(|(_, r)| r.is_some() && *r == rack).count();
+        let next = (0..rest.len()).min_by_key(|at| votes(rest[*at].1)).expect("fewer than all");
+        chosen.push(rest.remove(mutant!(V09, next, 0)));
+    }
+    chosen.sort_unstable();
+    let [voters, learners] = [chosen, rest].map(|all| all.into_iter().map(|(id, _)| id).collect());
+    Configuration { version: 1, voters, learners, ..Configuration::default() }
 }
 
 impl Metadata {
@@ -251,12 +270,35 @@ impl Metadata {
         Wanted { learners: learners.copied().collect(), voters }
     }
 
-    /// Every node has the metadata, and [`voter_count`] of those that stay vote. `is_up` only
-    /// chooses between nodes where the voters are too many or too few.
+    /// The record with which a learner of the metadata log begins to take a voter's place. None
+    /// during another change.
+    pub(crate) fn swap_voter(&self, from: NodeId, to: NodeId) -> Option<MetadataRecord> {
+        let now = &self.members;
+        let old = *now.voters.iter().find(|id| id.node == from)?;
+        let new = *now.learners.iter().find(|id| id.node == to)?;
+        let swap = |ids: &[ReplicaId], out, into| -> Vec<ReplicaId> {
+            ids.iter().map(|id| if *id == out { into } else { *id }).collect()
+        };
+        let mut learners = swap(&now.learners, new, old);
+        learners.sort_unstable();
+        let wanted = Wanted { voters: swap(&now.voters, old, new), learners };
+        let progress = Progress { version: now.version, ready: vec![new] };
+        let members = next(now, &wanted, &progress).filter(|_| !self.own_members_change())?;
+        Some(MetadataRecord::MembersChanged { topic: TopicId::METADATA, partition: 0, members })
+    }
+
+    /// Every node has the metadata, and [`voter_count`] of those that stay and are not lost vote.
+    /// `is_up` only chooses between nodes where the voters are too many or too few.
     fn wanted_of_metadata(&self, is_up: impl Fn(NodeId) -> bool) -> Wanted {
         let mut others: Vec<NodeId> = self.nodes.keys().copied().collect();
         others.retain(|node| !self.is_leaving(*node));
-        let count = voter_count(others.len());
+        let mut lost = others.clone();
+        lost.retain(|node| self.balance.is_lost(*node) && mutant!(V10, true, false));
+        // Two voters tolerate no more than three of which one is lost, and that one may return.
+        let live = others.len() - lost.len();
+        let count = voter_count(live).max(voter_count(others.len()).min(3));
+        lost.sort_by_key(|node| self.members.voters.iter().all(|id| id.node != *node));
+        others.retain(|node| !lost[count.saturating_sub(live)..].contains(node));
         let before = self.members.voters.iter().map(|id| id.node);
         let mut voters: Vec<NodeId> = before.filter(|node| others.contains(node)).collect();
         if voters.len() > count {
@@ -282,6 +324,7 @@ impl Metadata {
     }
 
     pub(super) fn node_left(&mut self, node: NodeId) -> Result<(), RecordError> {
+        self.balance.forget_node(node);
         match self.nodes.remove(&node) {
             Some(_) => Ok(()),
             None => Err(RecordError::Contradiction(format!("node {} left twice", node.0))),
@@ -301,6 +344,7 @@ impl Metadata {
         }
         let topic = self.topics.get_mut(&topic).expect("as above");
         let partition = &mut topic.partitions[partition as usize];
+        self.balance.forget_reason(partition.log);
         partition.target = target.to_vec();
         partition.end_move();
         Ok(())
@@ -419,9 +463,14 @@ impl Admin<'_> {
         }
         let is_there = partition.replicas == target && partition.target.is_empty();
         let count = if target.is_empty() { partition.replicas.len() } else { target.len() };
-        self.check_room(2, 4 * target.len() + NAME_LEN_MAX + WANTED_REPLICAS.len())?;
+        let lists = 4 * (2 * target.len() + partition.replicas.len());
+        self.check_room(3, lists + NAME_LEN_MAX + WANTED_REPLICAS.len())?;
         if !is_there {
-            self.draft.put(MetadataRecord::PartitionMoves { topic, partition: index, target });
+            let detail =
+                if target.is_empty() { "an operator cancelled it" } else { "by an operator" };
+            let (reason, bytes) = (Reason::Operator, self.partitions.reported_bytes(partition));
+            let note = MoveNote { reason, bytes, is_charged: false, detail: detail.into() };
+            self.put_move((topic, index), target, note);
         }
         self.overrule_wanted_replicas(topic, count);
         Ok(())

@@ -5,6 +5,7 @@
 //! one act; after a restart the same records are read from the log, or skipped because the checkpoint
 //! ([`Metadata::save`]) holds what they did. The three ways lead to the same state: `tests.rs` says so.
 
+pub mod balance;
 mod changing;
 mod committed;
 pub mod draft;
@@ -296,6 +297,7 @@ pub struct Metadata {
     feature_level: FeatureLevel,
     changing: Changing,
     remote: remote::Remote,
+    balance: balance::BalanceState,
 }
 
 impl Metadata {
@@ -395,9 +397,10 @@ impl Metadata {
     }
 
     /// A number that two states share only if they say the same, for comparisons of runs. How far
-    /// partitions are compacted or uploaded does not count: that goes on by itself.
+    /// partitions are compacted or uploaded does not count, nor do marks: that goes on by itself.
     pub fn digest(&self) -> u64 {
         let mut said = Metadata { end: Offset(0), remote: Default::default(), ..self.clone() };
+        said.balance = self.balance.without_marks();
         let partitions = said.topics.values_mut().flat_map(|topic| &mut topic.partitions);
         partitions.for_each(|partition| partition.compaction = Compaction::default());
         let bytes = said.save();
@@ -490,7 +493,10 @@ impl Fold for Metadata {
                 };
                 self.names.remove(&topic.name);
                 self.drop_manifests(*id, topic.partitions.len());
-                topic.partitions.iter().for_each(|partition| self.changing.remove(partition.log));
+                for partition in &topic.partitions {
+                    self.changing.remove(partition.log);
+                    self.balance.moves.remove(&partition.log);
+                }
                 if let Some(alike) = alike(&topic.name) {
                     self.alike.remove(&alike);
                 }
@@ -584,6 +590,7 @@ impl Fold for Metadata {
             MetadataRecord::StoreClaimed { owner } => self.remote.owner = Some(*owner),
             MetadataRecord::ManifestUpdated { update } => self.apply_update(at, update)?,
             MetadataRecord::Custody { change } => self.apply_custody(at, change)?,
+            MetadataRecord::Balance { change } => self.apply_balance(change)?,
             MetadataRecord::NodeJoined { node, life } => self.node_joined(*node, *life)?,
             MetadataRecord::NodeLeft { node } => self.node_left(*node)?,
             MetadataRecord::PartitionMoves { topic, partition, target } => {

@@ -1,6 +1,7 @@
 //! Where replicas go: each on a node of its own, in different racks as long as there are any, and
 //! about equally many on each node.
 
+pub mod goals;
 pub mod planner;
 
 use super::NodeId;

@@ -12,6 +12,7 @@
 //! refused: it was written by a newer program, and to skip it would build another state than its
 //! writer had.
 
+use super::balance::BalanceChange;
 use super::quotas::put_quota;
 use super::remote::{CustodyChange, KeptCuts, Owner, Update, put_owner, put_update};
 use super::users::{put_credential, put_user};
@@ -82,6 +83,8 @@ pub enum MetadataRecord {
     CutsKept { kept: KeptCuts },
     /// The controller has moved the cluster to another store, or has deleted chunks.
     Custody { change: Box<CustodyChange> },
+    /// The controller has marked a node, or says why a partition moves.
+    Balance { change: Box<BalanceChange> },
 }
 
 impl From<CustodyChange> for MetadataRecord {
@@ -159,6 +162,7 @@ const STORE_CLAIMED: u16 = 50;
 const MANIFEST_UPDATED: u16 = 51;
 const CUTS_KEPT: u16 = 52;
 const CUSTODY: u16 = 53;
+const BALANCE: u16 = 60;
 
 impl MetadataRecord {
     /// The record's bytes, all of them in the newest version.
@@ -265,6 +269,10 @@ impl MetadataRecord {
                 head(&mut out, CUSTODY);
                 change.put(&mut out);
             }
+            MetadataRecord::Balance { change } => {
+                head(&mut out, BALANCE);
+                change.put(&mut out);
+            }
             MetadataRecord::StoreClaimed { owner } => {
                 head(&mut out, STORE_CLAIMED);
                 put_owner(&mut out, *owner);
@@ -353,6 +361,7 @@ impl MetadataRecord {
             (TOKEN_SET, 0) => MetadataRecord::TokenSet { token: Box::new(r.token()?) },
             (CUTS_KEPT, 0) => MetadataRecord::CutsKept { kept: r.kept_cuts()? },
             (CUSTODY, 0) => CustodyChange::read(&mut r)?.into(),
+            (BALANCE, 0) => BalanceChange::read(&mut r)?.into(),
             (STORE_CLAIMED, 0) => MetadataRecord::StoreClaimed { owner: r.owner()? },
             (MANIFEST_UPDATED, 0) => {
                 MetadataRecord::ManifestUpdated { update: Box::new(r.update()?) }

@@ -14,6 +14,7 @@
 //! u32 passwords of users, as in their records
 //! from version 2 on: u16 feature level
 //! from version 3 on: u32 delegation tokens, as in their records
+//! in version 6: u16 the version that the rest has | the balancer's state (`balance/codec.rs`)
 //! from version 4 on: the owner of the object store, and the manifests (`remote/codec.rs`)
 //! from version 5 on: u32 dropped chunks (`remote/custody.rs`)
 //! u32 records that are not committed: u32 length | the record
@@ -24,8 +25,9 @@
 //! and `text` are those of [`super::records`]. Topics come sorted by id, the rest by name, so that
 //! equal states have equal bytes. Versions 2 and 3 are written from the same feature level on, so
 //! that a node can be rolled back until then. Version 4 is written once tiered storage is used,
-//! and version 5 while there are dropped chunks.
+//! version 5 while there are dropped chunks, and version 6 once the balancer has stored something.
 
+use super::balance::{BalanceState, put_last_move};
 use super::quotas::put_quotas;
 use super::records::{Reader, put_acl, put_compaction, put_nodes, put_resource, put_str, put_text};
 use super::remote::put_manifest;
@@ -43,7 +45,7 @@ use sordini_log::format::section;
 use sordini_log::{LogId, Offset};
 
 /// The newest version of the section.
-const VERSION: u16 = 5;
+const VERSION: u16 = 6;
 
 impl Committed<Metadata> {
     /// Offset of the next record, whether those before it are committed or not.
@@ -117,6 +119,10 @@ impl Metadata {
     }
 
     pub(super) fn version(&self) -> u16 {
+        if self.balance.is_empty() { self.version_without_balance() } else { 6 }
+    }
+
+    fn version_without_balance(&self) -> u16 {
         if !self.remote.is_empty() {
             return if self.remote.dropped.is_empty() { 4 } else { 5 };
         }
@@ -133,6 +139,8 @@ impl Metadata {
         out.put_u32(self.configs.len() as u32);
         self.configs.iter().for_each(|(resource, set)| put_configs(out, resource, set));
         self.put_access(out);
+        self.put_balance_head(out);
+        self.balance.moves.iter().for_each(|(log, last)| put_last_move(out, *log, last));
         if !self.remote.is_empty() {
             self.remote.put_head(out);
             self.manifests().for_each(|(place, manifest)| put_manifest(out, place, manifest));
@@ -157,6 +165,14 @@ impl Metadata {
         out.put_u32(self.topics.len() as u32);
     }
 
+    /// The balancer's state before its partitions, if it has any.
+    pub(super) fn put_balance_head(&self, out: &mut BytesMut) {
+        if !self.balance.is_empty() {
+            out.put_u16(self.version_without_balance());
+            self.balance.put_head(out);
+        }
+    }
+
     /// ACLs, quotas, users, the feature level and tokens.
     pub(super) fn put_access(&self, out: &mut BytesMut) {
         out.put_u32(self.acls.iter().count() as u32);
@@ -174,7 +190,7 @@ impl Metadata {
 
     fn load(version: u16, r: &mut Reader<'_>) -> Result<Metadata, RecordError> {
         // Versions 0 and 1 both begin with 1.
-        let front = r.u16("front")?;
+        let mut front = r.u16("front")?;
         if !(1..=version.max(1)).contains(&front) {
             return Err(r.damaged("front"));
         }
@@ -214,6 +230,10 @@ impl Metadata {
         for _ in 0..if front >= 3 { r.u32("number of tokens")? } else { 0 } {
             let token = r.token()?;
             metadata.tokens.insert(token.id.clone(), token);
+        }
+        if front >= 6 {
+            front = r.u16("version of the rest")?;
+            metadata.balance = BalanceState::load(r)?;
         }
         if front >= 4 {
             metadata.remote = r.remote()?;

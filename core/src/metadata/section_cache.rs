@@ -1,10 +1,12 @@
 //! The metadata section of a checkpoint in chunks, which are encoded again only after a change.
 
+use super::balance::{BalanceChange, put_last_move};
 use super::remote::{CustodyChange, put_manifest};
 use super::save::{put_configs, put_partition, put_topic};
 use super::{Committed, Metadata, MetadataRecord, PartitionId, Resource, Topic};
 use bytes::{BufMut, Bytes, BytesMut};
 use sordini_btree::BTreeSet;
+use sordini_log::LogId;
 use sordini_log::checkpoint::{Chunk, ChunkCache, Section};
 use sordini_log::format::section;
 use std::ops::{Bound, RangeBounds};
@@ -24,6 +26,8 @@ pub struct SectionCache {
     access: Option<Chunk>,
     manifests: ChunkCache<PartitionId>,
     changed_manifests: BTreeSet<PartitionId>,
+    moves: ChunkCache<LogId>,
+    changed_moves: BTreeSet<LogId>,
 }
 
 impl SectionCache {
@@ -43,6 +47,14 @@ impl SectionCache {
                 topics.insert((*topic, *partition));
                 let place = (*topic, *partition);
                 self.changed_manifests.extend(metadata.manifest(place).map(|_| place));
+                let log = metadata.partition_at(place).map(|partition| partition.log);
+                self.changed_moves
+                    .extend(log.filter(|log| metadata.balance.moves.contains_key(log)));
+            }
+            Record::Balance { change } => {
+                if let BalanceChange::Moved { place, .. } = **change {
+                    self.changed_moves.extend(metadata.partition_at(place).map(|known| known.log));
+                }
             }
             Record::ManifestUpdated { update } => _ = self.changed_manifests.insert(update.place),
             Record::Custody { change } => match **change {
@@ -54,6 +66,9 @@ impl SectionCache {
             Record::TopicDeleted { topic } => {
                 let Some(topic) = metadata.topic_by_id(*topic) else { return };
                 topics.extend(keys(topic, HEADER));
+                let logs = topic.partitions.iter().map(|partition| partition.log);
+                self.changed_moves
+                    .extend(logs.filter(|log| metadata.balance.moves.contains_key(log)));
                 self.changed_manifests
                     .extend(keys(topic, 0).filter(|at| metadata.manifest(*at).is_some()));
                 self.changed_configs.insert(Resource::topic(&topic.name));
@@ -98,6 +113,7 @@ impl SectionCache {
             self.changed_topics.extend(metadata.topics.keys().next().map(|id| (*id, HEADER)));
             self.changed_configs.extend(metadata.configs.keys().next().cloned());
             self.changed_manifests.extend(metadata.remote.manifests.keys().next().copied());
+            self.changed_moves.extend(metadata.balance.moves.keys().next().copied());
         }
         let mut parts = self.topics.refresh_with(
             size,
@@ -116,6 +132,14 @@ impl SectionCache {
             |resource, set, out| out.put(encoded(|out| put_configs(out, resource, set))),
         ));
         parts.push(self.access.get_or_insert_with(|| part(|out| metadata.put_access(out))).clone());
+        let balance = &metadata.balance;
+        parts.extend((!balance.is_empty()).then(|| part(|out| metadata.put_balance_head(out))));
+        parts.extend(self.moves.refresh_with(
+            size,
+            &std::mem::take(&mut self.changed_moves),
+            |range| balance.moves.range(range).map(|(log, last)| (*log, last)).collect(),
+            |log, last, out| out.put(encoded(|out| put_last_move(out, *log, last))),
+        ));
         let remote = &metadata.remote;
         parts.extend((!remote.is_empty()).then(|| part(|out| remote.put_head(out))));
         // A manifest can be as large as thousands of partitions.

@@ -6,6 +6,8 @@
 use super::draft::Admin;
 use super::members::nodes::{CORDONED, DECOMMISSION, is_true};
 use super::{FeatureLevel, MetadataRecord, NodeId, Resource, ResourceKind};
+use crate::base::balance;
+use crate::config::balance::{self as balance_keys, MODE};
 use crate::config::broker::{BrokerConfig, GivenError};
 use crate::config::client_metrics::{self, SubscriptionError};
 use crate::config::connections::ConnectionLimits;
@@ -164,6 +166,7 @@ impl Admin<'_> {
         match resource.kind {
             ResourceKind::Topic => {
                 topic::check(self.lookup(), new)?;
+                self.check_leader_racks(old, new).map_err(SettingsError::Value)?;
                 if super::is_internal(&resource.name) && remote::is_tiered(new) {
                     return Err(SettingsError::Tiering(
                         "an internal topic cannot be tiered".into(),
@@ -206,6 +209,12 @@ impl Admin<'_> {
             required.map_err(SettingsError::Level)?;
         }
         let is_set = |key: &&str| new.get(*key).is_some_and(|value| old.get(*key) != Some(value));
+        if let Some(key) =
+            new.keys().map(String::as_str).filter(is_set).find(|k| balance_keys::is_key(k))
+        {
+            let required = self.metadata().require_level(FeatureLevel::BALANCING, key);
+            required.map_err(SettingsError::Level)?;
+        }
         let key = table::RESIZING_KEYS.into_iter().find(is_set).filter(|_| self.nodes.len() > 1);
         let required = key.map(|key| self.metadata().require_level(FeatureLevel::JOIN, key));
         let latest = [QUEUE_ENABLE, "internal.segment.bytes"].into_iter().find(is_set);
@@ -240,6 +249,9 @@ impl Admin<'_> {
                     remote::check_default_compaction(self.metadata())
                 }
                 (DECOMMISSION, Some(node)) if is_true(value) => self.check_decommission(node),
+                (key, Some(_)) if balance_keys::is_cluster_key(key) => {
+                    Err("it holds for the whole cluster; set it without a broker ID".into())
+                }
                 _ => Ok(()),
             };
             checked.map_err(|why| ValueError { name: key.clone(), value: value.clone(), why })?;
@@ -330,6 +342,15 @@ impl Admin<'_> {
             self.draft.put(MetadataRecord::ConfigSet { resource: founding_defaults(), key, value });
         }
     }
+
+    /// Has a new cluster repair itself. One that is upgraded to this level moves nothing unasked.
+    pub(crate) fn found_balancer(&mut self) {
+        let level = self.metadata().feature_level();
+        if !self.config.members.is_empty() && level >= FeatureLevel::BALANCING {
+            let (key, value) = (MODE.to_owned(), balance::Mode::Repair.name().to_owned());
+            self.draft.put(MetadataRecord::ConfigSet { resource: founding_defaults(), key, value });
+        }
+    }
 }
 
 impl super::Metadata {
@@ -341,7 +362,7 @@ impl super::Metadata {
 
     /// The default that this cluster was founded with, where it differs from that of older ones.
     pub fn founding_default(&self, key: &str) -> Option<&str> {
-        let applies = key == REPLICATION_FACTOR && self.nodes().len() >= 3;
+        let applies = key == MODE || key == REPLICATION_FACTOR && self.nodes().len() >= 3;
         applies.then(|| self.configs(&founding_defaults()).get(key))?.map(String::as_str)
     }
 }

@@ -394,6 +394,13 @@ fn a_released_record_keeps_its_feature_level() {
         MetadataRecord::ManifestUpdated { update: Box::new(update) },
         MetadataRecord::CutsKept { kept: Default::default() },
         remote::CustodyChange::Deleted { chunks: Vec::new() }.into(),
+        balance::BalanceChange::NodeMarked {
+            node: NodeId(1),
+            marks: Default::default(),
+            at_ms: 1,
+            detail: "lost".into(),
+        }
+        .into(),
     ];
     let mut kinds = BTreeSet::new();
     for record in one_of_each().into_iter().chain(tiering) {

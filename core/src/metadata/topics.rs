@@ -218,6 +218,7 @@ impl Admin<'_> {
     /// Whether a new topic may have these settings.
     pub fn check_new_settings(&self, set: &Settings) -> Result<(), TopicError> {
         self.check_level(&Settings::new(), set)?;
+        self.check_leader_racks(&Settings::new(), set).map_err(SettingsError::Value)?;
         Ok(topic::check(self.lookup(), set)?)
     }
 
@@ -282,13 +283,24 @@ impl Admin<'_> {
     ) -> Result<Placement, TopicError> {
         self.check_number(partitions)?;
         let first = self.metadata().log_next().0 as usize;
-        // Healthy nodes first, then impaired ones, then those that are down.
+        // Healthy nodes first, as far as their disks have room and they are not marked. Then
+        // impaired ones, then those that are down.
         let condition = |node: &&NodeId| self.partitions.condition(**node);
         let alive = open.iter().filter(|node| condition(node).is_some());
         let healthy =
             alive.clone().filter(|node| condition(node).is_some_and(|c| !c.is_impaired()));
-        let mut tiers =
-            [self.sites(healthy), self.sites(alive), self.sites(open), self.sites(last_resort)];
+        let marks = |node: &NodeId| self.metadata().balance().marks(*node);
+        let is_marked = |node: &NodeId| marks(node).is_some_and(|marks| marks.trouble.is_some());
+        let roomy = |most| healthy.clone().filter(move |n| self.partitions.fullness(**n) <= most);
+        let mut tiers = [
+            self.sites(roomy(0).filter(|node| !is_marked(node))),
+            self.sites(roomy(0)),
+            self.sites(roomy(1)),
+            self.sites(healthy.clone()),
+            self.sites(alive),
+            self.sites(open),
+            self.sites(last_resort),
+        ];
         let of = |n: usize| {
             let mut nodes = Vec::new();
             tiers.iter_mut().for_each(|sites| sites.fill(&mut nodes, replicas, first + n));

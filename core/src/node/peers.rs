@@ -85,6 +85,7 @@ impl Node {
             }
             Frame::Cut(message) => self.on_cut_message(ctx, from, *message),
             Frame::Store(view) => self.on_store_view(ctx, from, view),
+            Frame::Load(message) => self.on_load(ctx.now.mono, from, message),
             Frame::Unclean(message) => {
                 self.controller.on_unclean(
                     &self.replicas,
@@ -312,6 +313,7 @@ impl Node {
             _ if !self.peers.nodes().any(|node| node == from) => {}
             Frame::Cut(message) => self.on_cut_message(ctx, from, *message),
             Frame::Store(view) => self.on_store_view(ctx, from, view),
+            Frame::Load(message) => self.on_load(ctx.now.mono, from, message),
             Frame::Hello(hello) if hello.node == from => {
                 // The direct link may have overtaken it, with reports that it would erase.
                 if !self.peers.is_heard(from) {

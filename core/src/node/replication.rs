@@ -51,6 +51,7 @@ impl Node {
         coordinators.barriers_tick(replicas, &mut cx);
         replicas.remote_cache.pass_barriers(cx.waits, now, |n| coordinators.has_passed_barrier(n));
         self.tick_replicas(ctx);
+        self.balance_tick(ctx);
         let Replicas { transfers, partitions, health, active, .. } = &mut self.replicas;
         let successors = Successors { partitions, peers: &self.peers, health };
         transfers.tick(successors, active, &self.local.config, &self.local.limits, now);

@@ -65,6 +65,8 @@ pub struct Partition {
     leadership: Option<Box<Leadership>>,
     /// What it has taken and given since this process began.
     pub traffic: Traffic,
+    /// The batches and the fetches that those came and went in.
+    pub(crate) requests: u64,
     /// Records below are committed, and were in the snapshot or checkpoint that the state is from.
     inherited: Offset,
     /// What a sole replica has appended below this offset cannot be taken out of the derived state.
@@ -138,6 +140,7 @@ impl Partition {
             transactions: Transactions::default(),
             leadership: None,
             traffic: Traffic::default(),
+            requests: 0,
             inherited: Offset(0),
             undoable_from: Offset(0),
             lacks: None,

@@ -285,6 +285,7 @@ impl Partition {
         let next = Offset(batch.next_offset() as u64);
         self.traffic.bytes_in += batch.size() as u64;
         self.traffic.records_in += next.0 - base.0;
+        self.requests += 1;
         let is_transactional = batch.attributes().transactional();
         storage.append(now, self.log, self.epoch(), batch);
         self.step(Cause::Propose { records: next.0 - base.0 }, storage);

@@ -33,6 +33,7 @@ mod cluster;
 mod cut;
 mod handshake;
 mod level;
+mod load;
 mod membership;
 mod query;
 mod replica;
@@ -45,6 +46,7 @@ pub use cluster::{LeaderReport, Loss};
 pub use cut::{CutBody, CutMessage};
 pub use handshake::{Directory, Handshake, Levels};
 use handshake::{handshake, put_handshake};
+pub use load::{LoadMessage, LoadSlice, LogLoad, NodeReport};
 pub use membership::{Invitation, Membership, Profile};
 pub use query::Query;
 use query::{put_query, query};
@@ -192,6 +194,8 @@ pub enum Frame {
     Cut(Box<CutMessage>),
     /// What the sender knows of its object store.
     Store(StoreView),
+    /// The controller's request for a load report, or a slice of one.
+    Load(LoadMessage),
 }
 
 /// Why bytes are no frame.
@@ -347,6 +351,7 @@ impl Frame {
             Frame::Cut(message) => cut::put(out, message),
             Frame::Unclean(message) => unclean::put(out, message),
             Frame::Store(view) => store::put(out, view),
+            Frame::Load(message) => load::put(out, message),
             Frame::WantProducerIds => out.put_u8(7),
             Frame::ProducerIds(ids) => {
                 out.put_u8(8);
@@ -420,6 +425,7 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
         30 => Frame::Query(query(bytes)?),
         cut::KIND | cut::LEVEL_4_KIND => Frame::Cut(Box::new(cut::read(bytes)?)),
         unclean::KIND => Frame::Unclean(unclean::read(bytes)?),
+        load::KIND => Frame::Load(load::read(bytes)?),
         store::KIND => Frame::Store(store::read(bytes)?),
         kind @ (50..=59 | cluster::LED_VERSION) => cluster::read(kind, bytes)?,
         7 => Frame::WantProducerIds,

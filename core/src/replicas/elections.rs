@@ -104,6 +104,7 @@ impl Elections<'_> {
         let voters = hard.configuration.voters.iter();
         let before = voters.take_while(|id| **id != me);
         let is_fit = suits(health.condition(), log)
+            && !health.demotions.is_own()
             && !self.transfers.has(log)
             && !self.successors.lacks_links(log);
         let mut delay = if is_fit { 0 } else { UNFIT_TICKS + 2 * slow };

@@ -3,6 +3,7 @@
 //! Everything is counted in ticks, so a paused process does not take its pause for a stall. For
 //! the disk and the workers a late tick counts as several, so a starved process notices in time.
 
+use super::demotions::Demotions;
 use crate::base::Condition;
 use crate::context::{Stage, TurnContext};
 use crate::partition::Partition;
@@ -76,6 +77,7 @@ pub(crate) struct Health {
     /// Counts the ticks of the cluster.
     ticks: u64,
     condition: Condition,
+    pub(super) demotions: Demotions,
     /// Whether the disk or the workers hang. A full disk or a shutdown hides that in `condition`.
     is_stalled: bool,
     /// How long the last sync took, in ticks.
@@ -143,7 +145,9 @@ impl Health {
 
     /// Whether nothing about this node is a reason to transfer a leadership.
     pub(super) fn is_fit_to_lead(&self) -> bool {
-        self.condition == Condition::Healthy && !self.is_partially_connected()
+        self.condition == Condition::Healthy
+            && !self.is_partially_connected()
+            && !self.demotions.is_searching()
     }
 
     /// A disk operation of a component has failed.

@@ -13,6 +13,7 @@ mod assignment;
 mod checkpoint;
 mod congestion;
 mod corruption;
+mod demotions;
 mod disk_tasks;
 mod elections;
 pub(crate) mod events;
@@ -21,6 +22,7 @@ mod follower_reads;
 mod health;
 mod leaders;
 mod leadership;
+mod load;
 mod metadata_log;
 pub(crate) mod owner;
 mod partitions;
@@ -62,6 +64,7 @@ use follower_reads::FollowerReads;
 use health::Health;
 use leaders::Leaders;
 pub(crate) use leaders::version_above;
+use load::LoadMeter;
 use metadata_log::MetadataLog;
 use partitions::Partitions;
 use pipelines::Pipelines;
@@ -105,6 +108,7 @@ pub(crate) struct Replicas {
     pub read_index: ReadIndex,
 
     pub health: Health,
+    pub load: LoadMeter,
     pub active: ActiveLogs,
     pub nodes: NodeWatch,
     pub congestion: Congestion,
@@ -141,6 +145,7 @@ impl Replicas {
             transfers: Transfers::default(),
             read_index: ReadIndex::default(),
             health: Health::default(),
+            load: LoadMeter::default(),
             active: ActiveLogs::default(),
             nodes: NodeWatch::default(),
             congestion: Congestion::default(),

@@ -116,6 +116,7 @@ impl Partitions {
     pub fn count_bytes_out(&mut self, log: LogId, bytes: u64) {
         if let Some(partition) = self.all.get_mut_unmarked(&log) {
             partition.traffic.bytes_out += bytes;
+            partition.requests += 1;
         }
     }
 

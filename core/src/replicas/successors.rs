@@ -101,18 +101,29 @@ impl<'a> Successors<'a> {
         let rank = |f: &&Follower| {
             let place = members.voters.iter().position(|id| *id == f.id).unwrap_or(usize::MAX);
             let has_committed = f.ack.held >= Some(replica.high_watermark());
-            (has_committed, self.reach(f.id.node, log), std::cmp::Reverse(place))
+            let may_lead = !self.health.demotions.has(f.id.node);
+            (has_committed, self.reach(f.id.node, log), may_lead, std::cmp::Reverse(place))
         };
         let in_sync = self.candidates(log).filter(|f| self.in_sync_since(log, f.id).is_some());
         let is_better = |f: &&Follower| {
             let is_steady = self.peers.healthy_ticks(f.id.node) >= STEADY_TICKS;
-            must_go || is_steady && reach.is_some_and(|own| own < self.reach(f.id.node, log))
+            must_go
+                || self.relieves(log, f.id.node)
+                || is_steady && reach.is_some_and(|own| own < self.reach(f.id.node, log))
         };
         let graceful = in_sync.filter(is_better).max_by_key(rank);
         match graceful.filter(|_| !self.lacks_links(log)) {
             Some(follower) => Some((follower.id, false)),
             None => self.forced_successor(log).map(|id| (id, true)),
         }
+    }
+
+    /// Whether this node is demoted, and another that is linked as well is not.
+    fn relieves(self, log: LogId, to: NodeId) -> bool {
+        let demotions = &self.health.demotions;
+        demotions.is_own()
+            && !demotions.has(to)
+            && self.reach(to, log) >= self.reach(self.peers.me(), log)
     }
 
     /// Where this leader cannot replicate: the follower that the others can elect without it.
@@ -153,7 +164,12 @@ impl<'a> Successors<'a> {
         log: LogId,
         is_asked: bool,
     ) -> Option<ReplicaId> {
-        let id = self.preferred_replica(log)?;
+        let replica =
+            self.preferred_replica(log).map(|_| &self.partitions.at(log).replicated.replica)?;
+        let mut voters = replica.hard().configuration.voters.iter().copied();
+        let id = voters
+            .find(|id| !self.health.demotions.has(id.node))
+            .filter(|id| *id != replica.me())?;
         let wait_ms = if is_asked { 0 } else { limits.preferred_wait_ms };
         let is_ready = now.ms_since(self.in_sync_since(log, id)?) >= wait_ms / 5
             && u64::from(self.peers.healthy_ticks(id.node)) * TICK_MS >= wait_ms
@@ -168,6 +184,7 @@ impl<'a> Successors<'a> {
         let own = self.partitions.leads(log).then(|| self.reach(self.peers.me(), log))?;
         self.candidates(log).map(|follower| follower.id).find(|id| {
             nodes.contains(&id.node)
+                && !self.health.demotions.has(id.node)
                 && self.in_sync_since(log, *id).is_some()
                 && self.reach(id.node, log) >= own
         })

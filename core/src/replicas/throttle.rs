@@ -36,13 +36,16 @@ enum Limit {
     Follower(NodeId),
     MovesOut,
     MovesIn(NodeId),
+    /// The same for the balancer's own copies, whatever operators set or delete.
+    BalanceOut,
+    BalanceIn(NodeId),
 }
 
 impl Limit {
     fn receiver(self) -> Option<NodeId> {
         match self {
-            Limit::Follower(node) | Limit::MovesIn(node) => Some(node),
-            Limit::Leader | Limit::MovesOut => None,
+            Limit::Follower(node) | Limit::MovesIn(node) | Limit::BalanceIn(node) => Some(node),
+            Limit::Leader | Limit::MovesOut | Limit::BalanceOut => None,
         }
     }
 }
@@ -77,6 +80,8 @@ pub(crate) struct Throttle {
     receivers: BTreeSet<NodeId>,
     /// By receiver and other leader, the tick in which that last said the same.
     rivals: BTreeMap<(NodeId, NodeId), u64>,
+    /// By this factor the balancer's copies are accelerated.
+    pub(super) boost: u64,
 }
 
 impl Throttle {
@@ -85,6 +90,12 @@ impl Throttle {
         let own = |key| throttle::rate(lookup.broker(key)?.0);
         let moves = own(MOVE_RATE);
         let mut rates = vec![(Limit::Leader, own(LEADER_RATE)), (Limit::MovesOut, moves)];
+        let changing = metadata.changing_partitions();
+        if metadata.has_balancer() && !(changing.queued.is_empty() && changing.running.is_empty()) {
+            let rate = Some(lookup.number("balance.throttled.rate") as u64);
+            let limits = peers.nodes().map(Limit::BalanceIn).chain([Limit::BalanceOut]);
+            rates.extend(limits.map(|limit| (limit, rate)));
+        }
         for node in peers.nodes() {
             let set = |of| metadata.configs(&Resource::broker(of)).get(FOLLOWER_RATE);
             let rate = match set(Some(node)).or(set(None)) {
@@ -102,6 +113,8 @@ impl Throttle {
         let ms = now.ms_since(std::mem::replace(&mut self.refilled_at, now)).min(BURST_MS);
         for (limit, rate) in &self.rates {
             let rivals = self.rivals.keys().filter(|(to, _)| Some(*to) == limit.receiver()).count();
+            let is_boosted = matches!(limit, Limit::BalanceOut | Limit::BalanceIn(_));
+            let rate = rate.saturating_mul(if is_boosted { self.boost.max(1) } else { 1 });
             let share = |ms| (rate.saturating_mul(ms).div_ceil(1000) / (1 + rivals as u64)) as i64;
             let budget = self.budgets.entry(*limit).or_default();
             *budget = budget.saturating_add(share(ms)).min(share(BURST_MS));
@@ -141,11 +154,14 @@ impl Throttle {
         let (config, index) = (&partition.config, partition.index);
         let known = metadata.topic_by_id(partition.topic).and_then(|t| t.partition(index));
         let is_move = !is_voter && known.is_some_and(|known| !known.target.is_empty());
+        let is_balancing = is_move && metadata.balance().reason(log).goal().is_some();
         let all = [
             (Limit::Leader, config.throttled_leaders.contains(index, replica.me().node)),
             (Limit::Follower(to.node), config.throttled_followers.contains(index, to.node)),
             (Limit::MovesOut, is_move),
             (Limit::MovesIn(to.node), is_move),
+            (Limit::BalanceOut, is_balancing),
+            (Limit::BalanceIn(to.node), is_balancing),
         ];
         let applies = |(limit, is): &(Limit, bool)| *is && self.rates.contains_key(limit);
         all.into_iter().filter(applies).map(|(limit, _)| limit).collect()

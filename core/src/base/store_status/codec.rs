@@ -132,6 +132,8 @@ macro_rules! numbered {
     )*};
 }
 
+pub(crate) use numbered;
+
 numbered!(StoreState, FindingKind);
 
 macro_rules! structs {
@@ -147,6 +149,8 @@ macro_rules! structs {
         }
     )*};
 }
+
+pub(crate) use structs;
 
 structs! {
     Finding { kind, topic, partition, from, to, detail }

@@ -38,6 +38,8 @@ const MIGRATIONS: &[&str] = &[
     "DISABLED",
 ];
 
+const YEAR_MS: i64 = 365 * 86_400_000;
+
 const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
 
 /// What files of keys can be, in Kafka's words.
@@ -59,8 +61,32 @@ pub const BROKER: &[Row] = &[
         "Whether a Metadata request for an unknown topic creates it."),
     row("auto.leader.rebalance.enable", Boolean, Some("true"), Any, ReadOnly, "false",
         "Whether leadership returns to the preferred replica without an ElectLeaders request."),
+    row("balance.cooldown.ms", Long, Some("600000"), Range(100, YEAR_MS), ClusterWide, "",
+        "How long a moved partition rests, a returned node is distrusted, and a slow one first leads nothing."),
+    row("balance.disk.max.percent", Int, Some("80"), Range(20, 100), ClusterWide, "",
+        "Disk fill that no move exceeds, and above which a node sheds replicas. Repairs may go halfway from there to 100."),
+    row("balance.interval.ms", Long, Some("10000"), Range(100, YEAR_MS), ClusterWide, "",
+        "Time between load reports, and between plans."),
+    row("balance.min.bytes", Long, Some("1073741824"), Min(0), ClusterWide, "",
+        "Stored bytes of a node below which disk fill is not balanced."),
+    row("balance.min.rate", Long, Some("1048576"), Min(0), ClusterWide, "",
+        "The same for bytes per second, and a thousandth of it for requests."),
+    row("balance.mode", String, Some("advise"), OneOf(&["off", "advise", "repair", "full"]), ClusterWide, "",
+        "What the balancer does. If unset: repair in a cluster founded at feature level 4, otherwise advise."),
+    row("balance.node.timeout.ms", Long, Some("1800000"), Range(100, YEAR_MS), ClusterWide, "",
+        "Time after which an unreachable, slow or failing node loses its replicas."),
+    row("balance.paused", Boolean, Some("false"), Any, ClusterWide, "",
+        "With true, the balancer begins no moves."),
+    row("balance.slow.sync.ms", Int, Some("50"), Min(1), ClusterWide, "",
+        "Median sync time above which a node can count as slow."),
+    row("balance.throttled.rate", Long, Some("52428800"), Min(1024), ClusterWide, "",
+        "Bytes per second that a node sends, and receives, for the balancer's copies."),
+    row("balance.window.ms", Long, Some("86400000"), Range(100, YEAR_MS), ClusterWide, "",
+        "Span of long averages, of the copy budget, and of a reassignment's pin."),
     row("broker.decommission", Boolean, Some("false"), Any, PerBroker, "",
         "With true, the controller moves all replicas off this node and then removes it from the cluster. `sordini cluster decommission` sets it. It cannot be set in a file."),
+    row("broker.demoted", Boolean, Some("false"), Any, PerBroker, "",
+        "With true, this node leads only what no other can. `sordini cluster demote` sets it; a file cannot."),
     row("broker.id", Int, Some("-1"), Any, ReadOnly, "",
         "Older name of node.id; -1 means that node.id is used."),
     row("broker.rack", String, None, Any, ReadOnly, "",
@@ -100,7 +126,7 @@ pub const BROKER: &[Row] = &[
     row("cordoned.log.dirs", List, Some(""), Any, PerBroker, "*",
         "With * or the path of its data directory, this node gets no new replicas. It keeps those that it has."),
     row("dead.broker.replacement.ms", Long, Some("-1"), Min(-1), ClusterWide, "",
-        "Time in ms after which the controller moves the replicas of an unreachable node to other nodes; -1 means never."),
+        "If set, the time in ms after which an unreachable node is replaced, in any balance.mode and past all brakes; -1 means never."),
     row("default.replication.factor", Int, Some("1"), Any, ReadOnly, "",
         "Replication factor of topics created without one. If unset: 3 in a cluster of three or more nodes that began neither as a single broker nor with storage format 2; otherwise 1."),
     row("delegation.token.expiry.time.ms", Long, Some("86400000"), Min(1), ReadOnly, "",

@@ -257,6 +257,7 @@ impl Row {
             self.name,
             "batch.check" | "flush" | "log.batch.check" | "log.flush" | "log.scrub.interval.ms"
         ) || RESIZING_KEYS.contains(&self.name)
+            || super::balance::is_key(self.name)
             || self.name.starts_with("errors.deadletterqueue.")
             || self.name == "internal.segment.bytes"
             || matches!(self.name, "machine.nodes" | "num.disk.read.threads")

@@ -24,6 +24,8 @@ const MAX: &str = "9223372036854775807";
 /// All of them.
 #[rustfmt::skip]
 pub const TOPIC: &[Row] = &[
+    row("balance", Boolean, "true", Any, &[], "",
+        "With false, the balancer moves this topic only off lost nodes."),
     row("batch.check", String, "records", OneOf(&["records", "header"]), &[("log.batch.check", 1)], "header",
         "Validation of produced batches. `records` decompresses and checks every record, as Kafka does. `header` uses less CPU, but detects neither malformed records nor a wrong maximum timestamp."),
     row("cleanup.policy", List, "delete", Each(&["compact", "delete"]), &[("log.cleanup.policy", 1)], "compact,delete",
@@ -54,6 +56,8 @@ pub const TOPIC: &[Row] = &[
         "Minimum number of log bytes between two entries of a segment's offset index."),
     row("internal.segment.bytes", Int, "0", Min(0), &[], "",
         "For tests: replaces segment.bytes unless it is 0, and may be below 1 MiB."),
+    row("leader.racks", List, "", Any, &[], "",
+        "Racks whose replicas the balancer makes the preferred leaders."),
     row("leader.replication.throttled.replicas", List, "", Replicas, &[], "*",
         "Replicas that count against their node's leader.replication.throttled.rate while they lead and send to a replica that is not in sync: PARTITION:BROKER pairs, or *."),
     row("local.retention.bytes", Long, "-2", Min(-2), &[("log.local.retention.bytes", 1)], "",

@@ -61,15 +61,38 @@ pub enum Scope {
     Rebalance,
 }
 
+/// What the disks can take.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Space {
+    /// By partition, what a copy takes. One whose size is unknown does not move.
+    pub needs: Vec<Option<u64>>,
+    /// By node, the bytes up to its limit, and up to the higher one that it may reach if no other
+    /// node can help. One that is missing gains nothing.
+    pub room: BTreeMap<NodeId, [i128; 2]>,
+}
+
 /// The new replicas of the partitions that change, by their index in `partitions`.
 ///
 /// A replica stays on a leaving node if no other node can take it. A node that is missing from
 /// `nodes` counts as down.
 pub fn plan(nodes: &[Node], partitions: &[Layout], scope: Scope) -> Vec<(usize, Vec<NodeId>)> {
+    plan_within(nodes, partitions, scope, None)
+}
+
+/// The same. With `space`, no node gets more than it has room for by a [`Scope::Required`] move.
+pub fn plan_within(
+    nodes: &[Node],
+    partitions: &[Layout],
+    scope: Scope,
+    space: Option<Space>,
+) -> Vec<(usize, Vec<NodeId>)> {
     let mut state = State::new(nodes, partitions);
+    state.space = space;
     let before = state.replicas.clone();
-    let mut movable: Vec<usize> =
-        (0..partitions.len()).filter(|p| !partitions[*p].is_pinned).collect();
+    let mut movable: Vec<usize> = (0..partitions.len())
+        .filter(|p| !partitions[*p].is_pinned && state.need(*p).is_some())
+        .collect();
     for p in &movable {
         state.resize(*p, partitions[*p].wanted.max(1));
     }
@@ -105,6 +128,7 @@ struct State {
     load: Vec<usize>,
     /// Replicas by topic and node.
     topic_load: BTreeMap<(usize, usize), usize>,
+    space: Option<Space>,
 }
 
 impl State {
@@ -124,6 +148,7 @@ impl State {
             replicas: vec![Vec::new(); partitions.len()],
             load: vec![0; known.len()],
             topic_load: BTreeMap::new(),
+            space: None,
         };
         for (p, partition) in partitions.iter().enumerate() {
             for id in &partition.replicas {
@@ -133,7 +158,22 @@ impl State {
         state
     }
 
+    fn need(&self, p: usize) -> Option<i128> {
+        self.space.as_ref().map_or(Some(0), |space| space.needs[p].map(i128::from))
+    }
+
+    /// How many of its two limits a node would exceed with a copy of a partition.
+    fn overflow(&self, p: usize, node: usize) -> usize {
+        let Some(space) = &self.space else { return 0 };
+        let exceeded = |room: &[i128; 2]| room.iter().filter(|r| Some(**r) < self.need(p)).count();
+        space.room.get(&self.ids[node]).map_or(2, exceeded)
+    }
+
     fn add(&mut self, p: usize, node: usize) {
+        let need = self.need(p).unwrap_or(0);
+        if let Some(room) = self.space.as_mut().and_then(|s| s.room.get_mut(&self.ids[node])) {
+            *room = room.map(|room| room - need);
+        }
         self.replicas[p].push(node);
         self.load[node] += 1;
         *self.topic_load.entry((self.topics[p], node)).or_default() += 1;
@@ -161,9 +201,10 @@ impl State {
     fn destination(&self, p: usize, from: Option<usize>) -> Option<usize> {
         let is_free = |n: &usize| self.roles[*n] == Role::Open && !self.replicas[p].contains(n);
         let cost = |n: &usize| {
-            (self.neighbours(p, *n, from.unwrap_or(*n)), self.load[*n], self.of_topic(p, *n))
+            let neighbours = self.neighbours(p, *n, from.unwrap_or(*n));
+            (neighbours, self.overflow(p, *n), self.load[*n], self.of_topic(p, *n))
         };
-        (0..self.ids.len()).filter(is_free).min_by_key(cost)
+        (0..self.ids.len()).filter(is_free).filter(|n| self.overflow(p, *n) < 2).min_by_key(cost)
     }
 
     /// The replica that the partition needs least.

@@ -45,6 +45,7 @@ impl Frame {
             Frame::Cut(message) => message.body.level(),
             Frame::Query(query) => query_level(query),
             Frame::Store(_) => FeatureLevel::CUSTODY,
+            Frame::Load(_) => FeatureLevel::BALANCING,
             Frame::Relay { frame, .. } => frame.level(),
         }
     }

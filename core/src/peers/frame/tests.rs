@@ -144,6 +144,13 @@ fn all() -> Vec<Frame> {
         Frame::ProducerIds(5..7),
         Frame::Status(Status { condition: Condition::Stalled, tick: 9, links: vec![link] }),
         Frame::Ping { tick: 8 },
+        Frame::Load(LoadMessage::Request),
+        Frame::Load(LoadMessage::Report(Box::new(LoadSlice {
+            report: 300,
+            index: 1,
+            logs: vec![LogLoad { log, bytes: u64::MAX, is_outrun: true, ..Default::default() }],
+            node: Some(NodeReport { free_bytes: 1 << 40, errors: 3, ..Default::default() }),
+        }))),
         Frame::Store(StoreView { process: 1, token: 2, result: (3, true), ..Default::default() }),
         Frame::Listeners(Listeners(vec![("IN".into(), Endpoint { host: "a".into(), port: 1 })])),
         Frame::Leader(LeaderReport { log, epoch: 5, version: 2, isr: vec![NodeId(1), NodeId(3)] }),

@@ -1,0 +1,324 @@
+//! Judges the nodes: which are lost, slow, flapping or failing, and whether a brake holds.
+
+use super::View;
+use super::text::duration;
+use crate::base::balance::{Goal, Mark, Mode, Obstacle};
+use crate::config::balance::DEAD_REPLACEMENT;
+use crate::context::{Local, TurnContext};
+use crate::controller::{Controller, Drafting};
+use crate::metadata::NodeId;
+use crate::metadata::balance::{BalanceChange, NodeMarks};
+use crate::peers::Peers;
+use crate::replicas::Replicas;
+use crate::seam::Fact;
+use sordini_btree::BTreeMap;
+use sordini_marks::Mark as Coverage;
+use sordini_mutant::mutant;
+
+/// So many outages, or intervals with disk errors, within a cool-down make a mark.
+const EPISODES: u64 = 3;
+/// A mark doubles with each relapse, up to so often.
+const DOUBLINGS_MAX: u8 = 6;
+
+/// What is wrong with a node now.
+#[derive(Clone, Debug)]
+pub(super) struct Symptom {
+    pub mark: Mark,
+    /// Whether it has lasted long enough to begin a mark. Any symptom keeps one.
+    pub is_lasting: bool,
+    pub detail: String,
+}
+
+/// The judgement of a node.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Verdict {
+    /// What it should have, if the mode and a pause allow it.
+    pub marks: NodeMarks,
+    pub rack: Option<String>,
+    pub symptom: Option<Symptom>,
+    /// For how long it has been unreachable.
+    pub down_ms: Option<u64>,
+    /// What keeps it from getting a mark that is due.
+    pub brake: Option<(Goal, Obstacle)>,
+}
+
+pub(super) type Verdicts = BTreeMap<NodeId, Verdict>;
+
+impl View<'_> {
+    pub(super) fn stored(&self, node: NodeId) -> NodeMarks {
+        self.metadata.balance().marks(node).cloned().unwrap_or_default()
+    }
+
+    pub(super) fn rack(&self, node: NodeId) -> Option<String> {
+        match self.peers.hello(node) {
+            _ if node == self.local.me() => self.local.config.rack.clone(),
+            Some(hello) => hello.rack.clone(),
+            None => self.metadata.balance().marks(node)?.rack.clone(),
+        }
+    }
+
+    /// Judges all registered nodes.
+    pub(super) fn verdicts(&self) -> Verdicts {
+        let nodes = || self.metadata.nodes().keys().copied();
+        let restless = nodes().filter(|node| self.outages(*node) >= EPISODES - 1).count();
+        let observe = |node| {
+            let (marks, rack, down_ms) = (self.stored(node), self.rack(node), self.down_ms(node));
+            (
+                node,
+                Verdict {
+                    marks,
+                    rack,
+                    symptom: self.symptom(node, restless),
+                    down_ms,
+                    brake: None,
+                },
+            )
+        };
+        let mut verdicts: Verdicts = nodes().map(observe).collect();
+        // A node that is lost is accounted for, and must not keep the next one from being replaced.
+        let is_gone = |node: NodeId, verdict: &Verdict| {
+            verdict.marks.is_lost && verdict.down_ms.is_some() || self.metadata.is_leaving(node)
+        };
+        let members = verdicts.iter().filter(|(node, verdict)| !is_gone(**node, verdict));
+        let (mut count, mut affected, mut racks) =
+            (0, 0, BTreeMap::<String, (usize, usize)>::new());
+        for (_, verdict) in members {
+            let is_down = verdict.down_ms.is_some();
+            let is_ill = verdict.marks.trouble.is_some()
+                || verdict.symptom.as_ref().is_some_and(|symptom| symptom.is_lasting);
+            (count, affected) = (count + 1, affected + usize::from(is_down || is_ill));
+            if let Some(rack) = &verdict.rack {
+                let (all, down) = racks.entry(rack.clone()).or_default();
+                (*all, *down) = (*all + 1, *down + usize::from(is_down));
+            }
+        }
+        let is_shared = mutant!(V07, affected > 1 && 3 * affected > count, false);
+        for (node, verdict) in verdicts.iter_mut() {
+            // The loss of a rack's only node is just that.
+            let rack = verdict.rack.as_ref().and_then(|rack| racks.get(rack));
+            let is_rack_down = rack.is_some_and(|(all, down)| *all > 1 && all == down);
+            let brake = match mutant!(V07, is_rack_down, false) {
+                true => Some(Obstacle::RackDown),
+                false => is_shared.then_some(Obstacle::SharedCause),
+            };
+            self.judge_absence(*node, verdict, brake.filter(|_| !self.config.forces_replacement()));
+            self.judge_trouble(*node, verdict, is_shared);
+        }
+        verdicts
+    }
+
+    /// The stored time bridges elections. What this node has seen bounds it from both sides, since
+    /// a clock may have jumped.
+    fn down_ms(&self, node: NodeId) -> Option<u64> {
+        let (seen, now) = (self.balancer.watch.of(node), self.now);
+        if seen.is_up {
+            return None;
+        }
+        let since =
+            self.metadata.balance().marks(node).and_then(|marks| marks.unreachable_since_ms);
+        let stored = since.map_or(0, |since| now.wall.0.saturating_sub(since).max(0) as u64);
+        let at_most = seen.up_at.map_or(u64::MAX, |at| now.mono.ms_since(at));
+        let down_ms = stored.min(at_most).max(seen.down_ms(now.mono));
+        Some(mutant!(V05, down_ms, {
+            down_ms.min(self.balancer.term.began.map_or(0, |at| now.mono.ms_since(at)))
+        }))
+    }
+
+    fn judge_absence(&self, node: NodeId, verdict: &mut Verdict, brake: Option<Obstacle>) {
+        let (config, seen, marks) =
+            (&self.config, self.balancer.watch.of(node), &mut verdict.marks);
+        let Some(down_ms) = verdict.down_ms else {
+            (marks.unreachable_since_ms, marks.is_lost, marks.rack) = (None, false, None);
+            return;
+        };
+        let (watched_ms, limit) = (seen.down_ms(self.now.mono), config.lost_after_ms());
+        let is_due = |limit: u64| {
+            seen.down_since.is_some()
+                && down_ms >= limit
+                && watched_ms >= limit.min(config.watch_ms())
+        };
+        marks.is_lost &= limit.is_some();
+        if !marks.is_lost && limit.is_some_and(is_due) && !self.metadata.is_leaving(node) {
+            verdict.brake = brake.map(|obstacle| (Goal::Replication, obstacle));
+            marks.is_lost = brake.is_none();
+        }
+        if marks.is_lost || watched_ms >= config.interval_ms {
+            marks.unreachable_since_ms.get_or_insert(self.now.wall.0 - down_ms as i64);
+            marks.rack.clone_from(&verdict.rack);
+        }
+    }
+
+    /// How often a node has frozen or disappeared within a cool-down.
+    fn outages(&self, node: NodeId) -> u64 {
+        let (now, ms) = (self.now.mono, self.config.cooldown_ms);
+        let report = self.balancer.term.reports.of(node).filter(|r| now.ms_since(r.at) <= ms);
+        let freezes = report.map_or(0, |report| report.node.freezes);
+        freezes.max(self.balancer.watch.of(node).outages.within(now, ms))
+    }
+
+    /// `restless` counts the nodes with repeated outages. If most have them, the network or this
+    /// node is to blame.
+    fn symptom(&self, node: NodeId, restless: usize) -> Option<Symptom> {
+        let (mut symptoms, cooldown) = (Vec::new(), || duration(self.config.cooldown_ms));
+        let mut add =
+            |mark, is_lasting, detail| symptoms.push(Symptom { mark, is_lasting, detail });
+        if let Some(report) = self.balancer.term.reports.of(node) {
+            let (errors, syncs, pauses) = (report.node.errors, report.syncs, report.pauses);
+            if errors >= EPISODES && report.disk().is_some() {
+                let detail = format!("{errors} I/O errors or corruptions within {}", cooldown());
+                add(Mark::Failing, true, detail);
+            }
+            if syncs.is_excessive() {
+                let [own, usual] = [syncs.value(), syncs.usual].map(|us| us.div_ceil(1000));
+                let detail = format!("its syncs take {own} ms, and those of its peers {usual} ms");
+                add(Mark::Slow, syncs.is_lasting, detail);
+            }
+            if pauses.is_excessive() {
+                let detail = format!("its process is held up {} % of the time", pauses.value());
+                add(Mark::Slow, pauses.is_lasting, detail);
+            }
+        }
+        let outages = self.outages(node);
+        if outages >= EPISODES && 2 * (restless - 1) < self.metadata.nodes().len() - 1 {
+            let detail =
+                format!("it has frozen or disappeared {outages} times within {}", cooldown());
+            add(Mark::Flapping, true, detail);
+        }
+        symptoms.into_iter().min_by_key(|symptom| !symptom.is_lasting)
+    }
+
+    fn judge_trouble(&self, node: NodeId, verdict: &mut Verdict, is_shared: bool) {
+        let (config, wall, marks) = (&self.config, self.now.wall.0, &mut verdict.marks);
+        let lasting = verdict.symptom.as_ref().filter(|s| s.is_lasting).map(|symptom| symptom.mark);
+        if marks.trouble.is_none() {
+            if lasting.is_some() && is_shared {
+                verdict.brake.get_or_insert((Goal::Leaders, Obstacle::SharedCause));
+            } else if lasting.is_some() {
+                let is_relapse =
+                    marks.until_ms != 0 && self.age_ms(marks.until_ms) < config.window_ms;
+                marks.relapses =
+                    if is_relapse { (marks.relapses + 1).min(DOUBLINGS_MAX) } else { 0 };
+                let until_ms = wall.saturating_add((config.cooldown_ms << marks.relapses) as i64);
+                (marks.trouble, marks.since_ms, marks.until_ms) = (lasting, wall, until_ms);
+            }
+            return;
+        }
+        if marks.since_ms > wall {
+            // The clock was set back.
+            (marks.since_ms, marks.until_ms) = (wall, wall + (marks.until_ms - marks.since_ms));
+        }
+        // Without a report, the absence of symptoms proves nothing.
+        if verdict.symptom.is_none() && self.balancer.term.reports.disk(node).is_some() {
+            marks.is_draining = false;
+            if wall >= marks.until_ms {
+                (marks.trouble, marks.until_ms) = (None, wall);
+            }
+        } else if matches!(lasting, Some(Mark::Slow | Mark::Failing)) && !marks.is_draining {
+            marks.trouble = marks.trouble.filter(|mark| *mark != Mark::Flapping).or(lasting);
+            if self.age_ms(marks.since_ms) >= config.node_timeout_ms {
+                marks.is_draining = !is_shared;
+                if is_shared {
+                    verdict.brake.get_or_insert((Goal::Replication, Obstacle::SharedCause));
+                }
+            }
+        }
+    }
+
+    /// The part of a verdict that the mode and a pause let the controller store.
+    fn permitted(&self, old: &NodeMarks, verdict: &Verdict) -> NodeMarks {
+        let (config, mut new) = (&self.config, verdict.marks.clone());
+        if config.mode == Mode::Off && !config.replaces() {
+            (new.unreachable_since_ms, new.rack) = (None, None);
+        }
+        new.is_lost &= config.replaces() && (old.is_lost || !config.is_paused);
+        new.is_draining &= old.is_draining || !config.is_paused;
+        if !config.pursues(Goal::Leaders) || config.is_paused && old.trouble.is_none() {
+            (new.trouble, new.is_draining) = (None, false);
+            (new.since_ms, new.relapses) = (old.since_ms, old.relapses);
+            new.until_ms = if old.trouble.is_some() { self.now.wall.0 } else { old.until_ms };
+        }
+        new
+    }
+
+    /// What has become of a node, and whether that deserves a warning.
+    fn describe(&self, old: &NodeMarks, new: &NodeMarks, verdict: &Verdict) -> (String, bool) {
+        let cause = verdict.symptom.as_ref().map_or("", |symptom| &symptom.detail);
+        let down = duration(verdict.down_ms.unwrap_or(0));
+        match new.trouble {
+            _ if new.is_lost && !old.is_lost => {
+                let key = match self.config.forces_replacement() {
+                    true => DEAD_REPLACEMENT,
+                    false => "balance.node.timeout.ms",
+                };
+                let what = "its replicas move to other nodes, and so does its vote on the metadata";
+                (format!("has been unreachable for {down} ({key}): {what}"), true)
+            }
+            Some(mark) if new.is_draining && !old.is_draining => {
+                let (mark, since) = (mark.name(), duration(self.age_ms(new.since_ms)));
+                (
+                    format!(
+                        "has been {mark} for {since} ({cause}): its replicas move to other nodes"
+                    ),
+                    true,
+                )
+            }
+            Some(mark) if old.trouble != new.trouble => {
+                let (mark, until) = (mark.name(), duration(new.until_ms.abs_diff(new.since_ms)));
+                (format!("is {mark} ({cause}): it leads nothing for at least {until}"), true)
+            }
+            None if old.trouble.is_some() => ("may lead again".into(), false),
+            _ if old.is_draining && !new.is_draining => ("is no longer drained".into(), false),
+            _ if old.unreachable_since_ms.is_some() && verdict.down_ms.is_none() => {
+                ("is reachable again".into(), false)
+            }
+            _ if old.unreachable_since_ms.is_none() && new.unreachable_since_ms.is_some() => {
+                (format!("has been unreachable for {down}"), false)
+            }
+            _ => ("has its marks adjusted to a changed config or clock".into(), false),
+        }
+    }
+}
+
+impl Controller {
+    /// Stores the marks that have changed.
+    pub(super) fn propose_marks(
+        &mut self,
+        replicas: &mut Replicas,
+        local: &Local,
+        peers: &Peers,
+        drafting: &mut Drafting<'_>,
+        ctx: &mut TurnContext<'_>,
+    ) -> Verdicts {
+        let view = self.view(replicas, local, peers, ctx.now);
+        let (verdicts, mut changes) = (view.verdicts(), Vec::new());
+        let (mut loses, mut demotes) = (false, false);
+        for (node, verdict) in verdicts.iter() {
+            let old = view.stored(*node);
+            let marks = view.permitted(&old, verdict);
+            if marks == old {
+                continue;
+            }
+            let (detail, is_grave) = view.describe(&old, &marks, verdict);
+            ctx.facts.extend(is_grave.then(|| Fact::Warning(format!("node {} {detail}", node.0))));
+            loses |= marks.is_lost && !old.is_lost;
+            demotes |= marks.trouble.is_some() && old.trouble.is_none();
+            let at_ms = ctx.now.wall.0;
+            changes.push(BalanceChange::NodeMarked { node: *node, marks, at_ms, detail });
+        }
+        let coverage = replicas.store.marks();
+        coverage.mark_if(Coverage::NodeLost, loses);
+        coverage.mark_if(Coverage::NodeDemoted, demotes);
+        coverage.mark_if(Coverage::BalanceBraked, verdicts.values().any(|v| v.brake.is_some()));
+        if !changes.is_empty() {
+            self.propose(replicas, local, peers, drafting, ctx, |admin| {
+                for change in changes {
+                    // What finds no place comes with the next tick.
+                    if admin.draft.has_room(1, 512) {
+                        admin.draft.put(change.into());
+                    }
+                }
+            });
+        }
+        verdicts
+    }
+}
