@@ -149,6 +149,11 @@ class Cluster(ABC):
             process.wait()
         self.processes.clear()
 
+    def kill_node(self, node: int) -> None:
+        process = self.processes.pop(node)
+        process.kill()
+        process.wait()
+
     def remove(self) -> None:
         self.kill()
         shutil.rmtree(self.directory, ignore_errors=True)

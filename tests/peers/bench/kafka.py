@@ -41,10 +41,11 @@ PAUSE = {
 }
 
 
-def java(heap: list[str], main: str, *arguments: str) -> list[str]:
+def java(heap: list[str], main: str, *arguments: str, classes: Path | None = None) -> list[str]:
     # The locale fixes the format of the numbers that the tools print.
     options = [f"-Dlog4j2.configurationFile={LOG4J}", "-Duser.language=en", "-Duser.country=US"]
-    return ["java", *heap, *JVM, *options, "-cp", f"{JARS}/*", main, *arguments]
+    path = f"{JARS}/*" + (f":{classes}" if classes else "")
+    return ["java", *heap, *JVM, *options, "-cp", path, main, *arguments]
 
 
 def tool(name: str, *arguments: str) -> list[str]:

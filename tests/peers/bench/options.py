@@ -6,7 +6,7 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from .workloads import BULK, LOADS, Load
+from .workloads import BULK, LOADS, SPREAD_FEW, Load
 
 ROOT = Path(__file__).resolve().parents[3]
 FULL_SECONDS = 60.0
@@ -18,27 +18,35 @@ PARTS = {
     "startup": "start to the first response, also after kill -9",
     "loads": "the four loads, sustained with retention, beside the bare disk and loopback",
     "synced": "the four loads on Kafka with flush.messages=1, to compare with `loads`",
-    "fixed": "latency at 5,000 requests/s",
+    "fixed": "latency at 5,000 requests/s, as the median of five runs",
+    "compressed": "small batches of zstd",
     "tls": "the four loads over TLS",
     "rates": "latency at fixed rates",
     "cold": "producers beside a reader of uncached data (one node)",
     "tools": "Kafka's producer, consumer and end-to-end tools",
     "shares": "Kafka's share consumer tool, with 8 consumers",
+    "groups": "ten consumer groups on one topic, with librdkafka (three nodes)",
+    "partitions": "a trickle into few and many partitions, with librdkafka and Java (three nodes)",
+    "failover": "how long a producer waits after kill -9 of a node (three nodes)",
+    "validation": "the machine thread's CPU for validating zstd batches (Sordini, one node)",
     "threads": "the machine thread's CPU per request, inline and threaded (Sordini, one node)",
     "budget": "the loads within a memory budget (Sordini, one node)",
     "idle": "a small load beside many idle partitions (Sordini, one node)",
 }
 WITH_KAFKA = {"startup", "loads", "synced", "fixed", "tls", "rates", "cold", "tools", "shares"}
+THREE_NODES = {"groups", "partitions", "failover"}
+WITH_KAFKA |= {"compressed", *THREE_NODES}
 # The defaults under --targets.
 TARGETS = {"only": "loads,synced,fixed,tools", "seconds": 24.0, "warm_up": 45}
-ONE_NODE = {"startup", "cold", "threads", "budget", "idle"}
+ONE_NODE = {"startup", "cold", "validation", "threads", "budget", "idle"}
 # The parts that an option affects, by its flag and its field.
 AFFECTED = {
     ("--loads", "loads"): {"loads", "synced", "tls", "budget"},
-    ("--warm-up", "warm_up"): WITH_KAFKA - {"startup"},
+    ("--warm-up", "warm_up"): WITH_KAFKA - {"startup", "failover"},
     ("--kafka-set", "kafka_settings"): WITH_KAFKA,
-    ("--retention-mib", "retention_mib"): set(PARTS) - {"startup"},
+    ("--retention-mib", "retention_mib"): set(PARTS) - {"startup", "partitions", "failover"},
     ("--idle-partitions", "idle_partitions"): {"idle"},
+    ("--partitions", "partitions"): {"partitions"},
 }
 
 
@@ -56,6 +64,7 @@ class Options:
     warm_up: float
     retention_mib: int
     idle_partitions: int
+    partitions: int
     program: Path | None
     client: Path | None
     sordini_settings: list[tuple[str, str]]
@@ -115,7 +124,7 @@ def parse() -> Options:
     parser = argparse.ArgumentParser(
         "tests/peers/bench.sh",
         description=DESCRIPTION,
-        epilog="parts:\n" + "\n".join(f"  {name:9}{text}" for name, text in PARTS.items()),
+        epilog="parts:\n" + "\n".join(f"  {name:12}{text}" for name, text in PARTS.items()),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     add = parser.add_argument
@@ -135,6 +144,8 @@ def parse() -> Options:
     text = "retention.bytes of each partition, in MiB (default: 256)"
     add("--retention-mib", type=count, default=256, metavar="N", help=text)
     add("--idle-partitions", type=count, default=50_000, metavar="N", help="default: 50000")
+    text = "how many count as many, in the part `partitions` (default: 3000)"
+    add("--partitions", type=count, default=3000, metavar="N", help=text)
     add("--program", type=path, help="the sordini binary (default: build the release)")
     add("--client", type=path, help="the sordini binary that sends the load (default: --program)")
     for flag, broker in (("--set", "Sordini"), ("--kafka-set", "Kafka")):
@@ -174,6 +185,12 @@ def parse() -> Options:
         if "only" in given and (parts := ONE_NODE & set(args.only)):
             parser.error(f"{min(parts)} runs only on one node; add 1 to --nodes")
         args.only = [part for part in args.only if part not in ONE_NODE]
+    if 3 not in args.nodes:
+        if "only" in given and (parts := THREE_NODES & set(args.only)):
+            parser.error(f"{min(parts)} runs only on three nodes; add 3 to --nodes")
+        args.only = [part for part in args.only if part not in THREE_NODES]
+    if args.partitions <= SPREAD_FEW:
+        parser.error(f"--partitions is compared with {SPREAD_FEW}; choose more")
     for (flag, name), parts in AFFECTED.items():
         if name in given and not parts & set(args.only):
             parser.error(f"{flag} affects only {', '.join(sorted(parts))}; add one or leave it out")

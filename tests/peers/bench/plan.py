@@ -8,15 +8,30 @@ from .cluster import Cluster
 from .errors import BenchError
 from .kafka import Kafka
 from .options import Options
-from .parts import cold, loads, rates, rest, shares, startup, tools, variants, warmup
-from .results import Measurement, nodes_title
+from .parts import (
+    cold,
+    failover,
+    groups,
+    loads,
+    partitions,
+    rates,
+    rest,
+    shares,
+    startup,
+    tools,
+    variants,
+    warmup,
+)
+from .results import LIBRARIES, Measurement, nodes_title
 from .run import FREE_BYTES_MIN, Run
 from .sordini import Sordini
-from .workloads import LARGE, MEDIUM, MIB, PARTITIONS, SEGMENT_BYTES, SINGLE
+from .workloads import FIXED_RUNS, LARGE, MEDIUM, MIB, PARTITIONS, SEGMENT_BYTES, SINGLE, SPREAD_FEW
 
 # Estimates for two cores, in seconds.
 TURN = 4  # resuming, creating and deleting a topic, and settling
 KAFKA_START, KAFKA_RECOVERY, TOOLS_START, TOOLS_FULL = 7, 25, 15, 25
+CLIENT_START, KAFKA_FAILOVER = 4, 12
+KAFKA_PARTITIONS = 60  # that it creates in a second
 # Estimates of disk use, in bytes.
 JOURNAL_BYTES = 512 * MIB
 OVERSHOOT_BYTES = 3e9  # written between a retention check and the deletion, over all nodes
@@ -26,6 +41,7 @@ class Step(NamedTuple):
     title: str
     seconds: float
     run: Callable[[Run, Sequence[Cluster]], None]
+    nodes: int = 1  # if it starts its own brokers
 
 
 class Stage(NamedTuple):
@@ -48,6 +64,17 @@ def warm_up(options: Options, nodes: int, tls: bool) -> Step:
     return Step(title, seconds, partial(warmup.warm_up, tls=tls))
 
 
+def many_partitions(options: Options) -> Step:
+    count = len(LIBRARIES) * sum(
+        partitions.has_turn(options, size, is_jvm)
+        for size in (SPREAD_FEW, options.partitions)
+        for is_jvm in (False, True)[: options.brokers]
+    )
+    seconds = turns(options, CLIENT_START + partitions.seconds(options), count)
+    seconds += 0 if options.alone else options.partitions / KAFKA_PARTITIONS
+    return Step("partitions", seconds, partitions.measure)
+
+
 def shared_steps(options: Options, nodes: int) -> list[Step]:
     brokers, only = options.brokers, options.only
     steps = []
@@ -62,8 +89,11 @@ def shared_steps(options: Options, nodes: int) -> list[Step]:
         seconds = turns(options, loads.synced_seconds(options), 1)
         steps += [Step(f"synced: {x.title}", seconds, partial(loads.synced, x)) for x in chosen]
     if "fixed" in only:
-        seconds = turns(options, rates.fixed_seconds(options), brokers)
-        steps.append(Step("fixed", seconds, rates.fixed))
+        each = FIXED_RUNS * (rates.fixed_seconds(options) + warmup.LEAD_IN)
+        steps.append(Step("fixed", turns(options, each, brokers), rates.fixed))
+    if "compressed" in only:
+        seconds = turns(options, loads.compressed_seconds(options), brokers)
+        steps.append(Step("compressed", seconds, loads.compressed))
     if "rates" in only:
         seconds = turns(options, rates.seconds(options), brokers * rates.EXPECTED[nodes])
         steps.append(Step("rates", seconds, rates.measure))
@@ -83,15 +113,19 @@ def shared_steps(options: Options, nodes: int) -> list[Step]:
         each = TOOLS_START + TOOLS_FULL * tools.scale(options)
         first = 0 if options.alone or not options.warm_up else each + TURN
         steps.append(Step("shares", turns(options, each, brokers) + first, shares.measure))
-    if not steps:
+    if "groups" in only and nodes == 3:
+        seconds = turns(options, CLIENT_START + groups.seconds(options), brokers)
+        steps.append(Step("groups", seconds, groups.measure))
+    last = [many_partitions(options)] if "partitions" in only and nodes == 3 else []
+    if not steps and not last:
         return []
     if options.targets:
-        return [warm_up(options, nodes, tls=False), *steps]
+        return [warm_up(options, nodes, tls=False), *steps, *last]
     before, after = (
         Step(f"at rest {c}", brokers * (rest.seconds(options, c) + 1), partial(rest.measure, c))
         for c in (rest.BEFORE, rest.AFTER)
     )
-    return [before, warm_up(options, nodes, tls=False), *steps, after]
+    return [before, warm_up(options, nodes, tls=False), *steps, after, *last]
 
 
 def separate_steps(options: Options) -> list[Step]:
@@ -105,6 +139,7 @@ def separate_steps(options: Options) -> list[Step]:
     variant = turns(options, variants.seconds(options), 2)
     idle = turns(options, variants.idle_seconds(options), 2) + options.idle_partitions / 2500
     steps = [
+        Step("validation", pair + variant, alone(variants.validation)),
         Step("threads", pair + variant, alone(variants.threads)),
         Step(
             "budget", pair + variant * len(variants.budget_loads(options)), alone(variants.budget)
@@ -116,13 +151,21 @@ def separate_steps(options: Options) -> list[Step]:
     return [step for step in steps if step.title in options.only]
 
 
+def failover_steps(options: Options) -> list[Step]:
+    seconds = turns(options, CLIENT_START + failover.SHAPE.seconds, options.brokers)
+    seconds += 0 if options.alone else options.rounds * (3 * KAFKA_START + KAFKA_FAILOVER)
+    step = Step("failover", seconds, lambda run, _: failover.measure(run), failover.NODES)
+    return [step] if "failover" in options.only else []
+
+
 def stages(options: Options) -> list[Stage]:
     planned = [
         Stage(nodes, shared_steps(options, nodes), 1 if options.alone else nodes * KAFKA_START)
         for nodes in options.nodes
     ]
-    if 1 in options.nodes:
-        planned.append(Stage(0, separate_steps(options)))
+    # Before the many partitions, whose deletion makes ext4 slow to create files.
+    planned.insert(0, Stage(0, failover_steps(options)))
+    planned.append(Stage(0, separate_steps(options)))
     return [stage for stage in planned if stage.steps]
 
 
@@ -141,7 +184,7 @@ def disk_bytes(options: Options, planned: Sequence[Stage]) -> float:
 
 def describe(planned: Sequence[Stage]) -> str:
     return "\n".join(
-        f"{step.seconds:5.0f} s  {nodes_title(stage.nodes or 1)}, {step.title}"
+        f"{step.seconds:5.0f} s  {nodes_title(stage.nodes or step.nodes)}, {step.title}"
         for stage in planned
         for step in stage.steps
     )
@@ -161,4 +204,5 @@ def execute(run: Run, stage: Stage) -> None:
             try:
                 step.run(run, clusters)
             except BenchError as error:
-                run.record(Measurement(step.title, stage.nodes or 1, "", "", error=str(error)))
+                nodes = stage.nodes or step.nodes
+                run.record(Measurement(step.title, nodes, "", "", error=str(error)))

@@ -8,20 +8,21 @@ import shutil
 import subprocess
 import sys
 import time
+from importlib.metadata import version
 from pathlib import Path
 
 import brokers
 
 from . import kafka, machine, proc
 from .errors import BenchError
-from .options import FULL_SECONDS, ROOT, WITH_KAFKA, Options
+from .options import FULL_SECONDS, ROOT, THREE_NODES, WITH_KAFKA, Options
 from .parts import rates
 from .results import Results
 from .workloads import PARTITIONS, SEGMENT_BYTES
 
 
 def needs_java(options: Options) -> bool:
-    parts = {"tools", "shares"} if options.alone else WITH_KAFKA
+    parts = {"tools", "shares", "partitions"} if options.alone else WITH_KAFKA
     return bool(parts & set(options.only))
 
 
@@ -36,7 +37,10 @@ def programs(options: Options) -> tuple[Path, Path]:
     require("findmnt", "install util-linux")
     require("setpriv", "install util-linux")
     if needs_java(options):
-        require("java", "install Java 17 or newer, or use --alone without `tools` and `shares`")
+        remedy = "use --alone without `tools`, `shares` and `partitions`"
+        require("java", f"install Java 17 or newer, or {remedy}")
+        if "partitions" in options.only:
+            require("javac", "install a JDK, or leave `partitions` out")
         if not any(kafka.JARS.glob("kafka_2.13-*.jar")):
             require("mvn", "install Maven, which downloads Kafka")
             brokers.fetch_kafka(kafka.JARS)
@@ -99,4 +103,6 @@ def empty_results(options: Options, program: Path, client: Path) -> Results:
             f"{kafka.version()}, {machine.first_line('java', '-version')}, "
             f"`{' '.join([*kafka.BROKER_HEAP, *kafka.JVM])}`, logging at WARN"
         )
+    if THREE_NODES & set(options.only):
+        results.environment["librdkafka"] = f"confluent-kafka {version('confluent-kafka')}"
     return results

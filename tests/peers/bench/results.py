@@ -2,6 +2,7 @@
 
 import json
 import statistics
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple, Self
@@ -12,6 +13,9 @@ SORDINI, KAFKA, BARE = "Sordini", "Kafka", "bare"
 INLINE, THREADED = "inline", "threaded"
 UNRESTRICTED, BUDGETED = "default budget", "128 MiB budget"
 FEW_IDLE, MANY_IDLE = "few idle partitions", "many idle partitions"
+CHECKED, UNCHECKED = "records validated", "only headers validated"
+RDKAFKA, JAVA = "librdkafka", "Java"
+LIBRARIES = (RDKAFKA, JAVA)
 
 
 class Sample(NamedTuple):
@@ -19,6 +23,12 @@ class Sample(NamedTuple):
 
     values: dict[str, float]
     raw: Any = None
+
+
+def median_of(samples: Sequence[Sample]) -> Sample:
+    keys = samples[0].values
+    values = {key: statistics.median(one.values[key] for one in samples) for key in keys}
+    return Sample(values, [one.raw for one in samples])
 
 
 @dataclass
@@ -39,6 +49,10 @@ class Measurement:
 
 def nodes_title(nodes: int) -> str:
     return {1: "one node", 3: "three nodes"}[nodes]
+
+
+def spread_title(library: str, is_many: bool) -> str:
+    return f"{library}, {'many' if is_many else 'few'} partitions"
 
 
 @dataclass

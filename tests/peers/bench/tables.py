@@ -8,7 +8,18 @@ from .flatness import COMPILING_CORES
 from .machine import BUSY_CORES
 from .markdown import duration, megabytes, memory, number, percent, table, whole
 from .results import BARE, KAFKA, Results, nodes_title, ratio
-from .workloads import BACKGROUND_RATE, LARGE, LOADS, MEDIUM, SMALL, is_saturated
+from .workloads import (
+    BACKGROUND_RATE,
+    FIXED_RUNS,
+    GROUPS,
+    LARGE,
+    LOADS,
+    MEDIUM,
+    PACED_RATE,
+    SMALL,
+    SPREAD_FEW,
+    is_saturated,
+)
 
 LISTED = 5  # measurements that a warning names
 OTHERS_WRITTEN = 0.03  # the share that visibly changes the bytes written per byte
@@ -37,6 +48,14 @@ PEAK = Column("peak memory", "peak_bytes", memory)
 WRITTEN = Column("written per byte", "written_per_byte", number)
 LOAD = [REQUESTS, BYTES, P50, P99, CPU, CORES, PEAK, WRITTEN]
 FIXED = f"{SMALL.title} at {BACKGROUND_RATE:,} requests/s"
+MACHINE = Column("machine thread's CPU per request", "machine_us", duration)
+UNFINISHED = Column("unfinished records", "unfinished", whole)
+PACED = f"{PACED_RATE:,} records of 1 KiB per second, each to a random partition"
+PACED_COLUMNS = [
+    *(Column("records/s", "records_per_second", whole), P50, P99),
+    Column("until read, p99", "read_p99_us", duration),
+    *(Column("CPU per record", "cpu_us", duration), PEAK, WRITTEN, UNFINISHED),
+]
 SECTIONS = [
     Section(
         "loads",
@@ -71,8 +90,35 @@ SECTIONS = [
     Section(
         "fixed",
         "Latency below saturation",
-        f"{FIXED}. Latency counts from when a request was due.",
+        f"{FIXED}. Latency counts from when a request was due. Each figure is the median of"
+        f" {FIXED_RUNS} runs.",
         [REQUESTS, P50, P99, P999, CORES],
+    ),
+    Section(
+        "compressed",
+        "Small compressed batches",
+        "The size is before compression. Both brokers decompress each batch to validate it.",
+        [REQUESTS, P50, P99, CPU, MACHINE, CORES],
+    ),
+    Section(
+        "partitions",
+        "Many partitions",
+        f"{PACED}, from an idempotent producer to one consumer. Latency counts from when a record"
+        " was due. A record that is unfinished at the end counts with its wait until then.",
+        [Column("partitions", "partitions", whole), *PACED_COLUMNS],
+    ),
+    Section(
+        "groups",
+        "Consumer groups",
+        f"{PACED}, read by {GROUPS} groups of one librdkafka consumer each.",
+        PACED_COLUMNS,
+    ),
+    Section(
+        "failover",
+        "Failover",
+        f"librdkafka sends {PACED} of {SPREAD_FEW}, and node 2 gets `kill -9`. The clusters are"
+        " new, and have their default timeouts.",
+        [Column("longest wait for an acknowledgement", "longest_us", duration), UNFINISHED],
     ),
     Section("tls", "TLS", "Clients use TLS; replication is in plaintext.", LOAD),
     Section(
@@ -135,7 +181,13 @@ SECTIONS = [
         "threads",
         "Network threads",
         "The machine thread runs the event loop. `CPU per request` covers all threads.",
-        [REQUESTS, P99, Column("machine thread's CPU per request", "machine_us", duration), CPU],
+        [REQUESTS, P99, MACHINE, CPU],
+    ),
+    Section(
+        "validation",
+        "Validation of compressed batches",
+        "The default, and `log.batch.check=header`, which decompresses nothing.",
+        [REQUESTS, P99, MACHINE, CPU],
     ),
     Section(
         "budget",

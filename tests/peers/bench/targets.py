@@ -6,25 +6,31 @@ from typing import NamedTuple
 from .results import (
     BARE,
     BUDGETED,
+    CHECKED,
     FEW_IDLE,
     INLINE,
     KAFKA,
+    LIBRARIES,
     MANY_IDLE,
     SORDINI,
     THREADED,
+    UNCHECKED,
     UNRESTRICTED,
     Results,
     nodes_title,
     ratio,
+    spread_title,
 )
 from .workloads import (
     BACKGROUND_RATE,
     BUDGET_BYTES,
+    COMPRESSED,
     FEW_PARTITIONS,
     LARGE,
     MEDIUM,
     SINGLE,
     SMALL,
+    SPREAD_FEW,
     Load,
     is_saturated,
 )
@@ -122,6 +128,18 @@ def idle(results: Results) -> Target:
     return Target(measure, value, 1.5, False, "the baseline is saturated" if is_open else "")
 
 
+def spread(results: Results, library: str) -> Iterator[Target]:
+    def median(is_many: bool, key: str) -> float | None:
+        return results.median("partitions", 3, spread_title(library, is_many), SORDINI, key)
+
+    many = median(True, "partitions")
+    name = f"{library}, {f'{many:,.0f}' if many else 'many'} partitions / {SPREAD_FEW}"
+    undecided = "records were unfinished" if median(True, "unfinished") else ""
+    for what, key, bound in (("p99", "p99_us", 10), ("CPU per record", "cpu_us", 1.25)):
+        value = ratio(median(True, key), median(False, key))
+        yield Target(f"{name}: {what}", value, bound, False, undecided)
+
+
 def evaluate(results: Results) -> Iterator[Target]:
     def variant(part: str, load: Load, key: str, *names: str) -> float | None:
         return ratio(*(results.median(part, 1, load.title, name, key) for name in names))
@@ -129,6 +147,9 @@ def evaluate(results: Results) -> Iterator[Target]:
     for nodes in (1, 3):
         value = against_kafka(results, "loads", nodes, SMALL, "requests_per_second")
         measure = f"{SMALL.title}, {nodes_title(nodes)}: rate / Kafka's"
+        yield Target(measure, value, 2.5, True, doubt_about_kafka(results, nodes))
+        value = ratio(1, against_kafka(results, "loads", nodes, SMALL, "cpu_us"))
+        measure = f"{SMALL.title} on {nodes_title(nodes)}: Kafka's CPU per request / Sordini's"
         yield Target(measure, value, 2.5, True, doubt_about_kafka(results, nodes))
     for nodes in (1, 3):
         for load in (MEDIUM, LARGE):
@@ -151,6 +172,10 @@ def evaluate(results: Results) -> Iterator[Target]:
     value = variant("threads", SMALL, "machine_us", THREADED, INLINE)
     measure = f"{SMALL.title}: machine thread's CPU per request, threaded / inline"
     yield Target(measure, value, 1 / 3, False)
+    value = variant("validation", COMPRESSED, "machine_us", CHECKED, UNCHECKED)
+    yield Target(f"{COMPRESSED.title}: event loop's CPU, validated / not", value, 1.3, False)
+    for library in LIBRARIES:
+        yield from spread(results, library)
     yield idle(results)
     for load in (SMALL, MEDIUM, LARGE):
         value = variant("budget", load, "bytes_per_second", BUDGETED, UNRESTRICTED)

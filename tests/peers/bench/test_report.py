@@ -7,16 +7,21 @@ from pathlib import Path
 from . import tables, targets, tool_output
 from .errors import BenchError
 from .flatness import is_flat
+from .paced.figures import Waits, figures
 from .results import (
     BARE,
     FEW_IDLE,
     INLINE,
+    JAVA,
     KAFKA,
     MANY_IDLE,
     SORDINI,
     THREADED,
     Measurement,
     Results,
+    Sample,
+    median_of,
+    spread_title,
 )
 from .workloads import MEDIUM, SINGLE, SMALL, Load
 
@@ -94,6 +99,19 @@ class ReportTest(unittest.TestCase):
         self.add("threads", SMALL, THREADED, machine_us=5)
         self.assertEqual(self.target("machine thread"), (0.25, "met"))
 
+    def test_many_partitions_are_divided_by_few(self) -> None:
+        for partitions, p99, cpu in ((30, 10, 100), (3000, 50, 200)):
+            values: dict[str, float] = {"partitions": partitions, "p99_us": p99, "cpu_us": cpu}
+            case = spread_title(JAVA, partitions > 30)
+            self.results.measurements.append(Measurement("partitions", 3, case, SORDINI, values))
+        self.assertEqual(self.target("Java, 3,000 partitions / 30: p99"), (5, "met"))
+        self.assertEqual(self.target("Java, 3,000 partitions / 30: CPU"), (2, "missed"))
+        self.assertIn("| Java, many partitions | Sordini | 3,000 |", tables.report(self.results))
+
+    def test_one_pause_does_not_decide_repeated_runs(self) -> None:
+        runs = [Sample({"p99_us": p99}, p99) for p99 in (300, 90_000, 320, 310, 290)]
+        self.assertEqual(median_of(runs), Sample({"p99_us": 310}, [300, 90_000, 320, 310, 290]))
+
     def test_a_cold_kafka_decides_nothing(self) -> None:
         self.add("loads", SMALL, SORDINI, 3, requests_per_second=300)
         self.add("loads", SMALL, KAFKA, 3, requests_per_second=100)
@@ -128,6 +146,18 @@ class ReportTest(unittest.TestCase):
             report = tables.report(Results.load(file))
         for warning in ("Not valid", "Incomplete", "Never flat", "Disturbed"):
             self.assertIn(f"**{warning}:**", report)
+
+
+class PacedTest(unittest.TestCase):
+    def test_the_lead_in_does_not_count(self) -> None:
+        values = figures(Waits([900, 900, 10, 30], [[950, 950, 70, 50]], 2, 1, patience=5))
+        self.assertEqual((values["longest_us"], values["read_p50_us"]), (30, 50))
+        self.assertEqual((values["records_per_second"], values["unfinished"]), (2, 0))
+
+    def test_an_unfinished_record_waits_until_the_end(self) -> None:
+        values = figures(Waits([10, 10, -1, 10], [[20, 20, -1, -1]], 2, 0, patience=5))
+        self.assertEqual((values["longest_us"], values["unfinished"]), (5.5e6, 2))
+        self.assertEqual(values["records_per_second"], 1.5)
 
 
 class ToolOutputTest(unittest.TestCase):

@@ -7,6 +7,9 @@ PARTITIONS = 12
 SEGMENT_BYTES = 64 * MIB
 BUDGET_BYTES = 128 * MIB
 FEW_PARTITIONS = 50
+# The loads of real client libraries.
+PACED_RATE, PACED_RECORD_BYTES = 2_000, 1024
+SPREAD_FEW, GROUPS = 30, 10
 
 
 class Load(NamedTuple):
@@ -16,6 +19,7 @@ class Load(NamedTuple):
     request_bytes: int
     record_bytes: int
     partitions: int
+    compression: str = ""
 
     def arguments(self) -> list[str]:
         """For `sordini bench`."""
@@ -23,6 +27,7 @@ class Load(NamedTuple):
             f"--connections={self.connections}",
             f"--request-bytes={self.request_bytes}",
             f"--record-bytes={self.record_bytes}",
+            *([f"--compression={self.compression}"] if self.compression else []),
         ]
 
 
@@ -30,10 +35,13 @@ SINGLE = Load("single", "1 KiB, one in flight", 1, 1024, 1024, 1)
 SMALL = Load("small", "64 x 4 KiB", 64, 4096, 4096, PARTITIONS)
 MEDIUM = Load("medium", "16 x 100 KB", 16, 100_000, 1024, PARTITIONS)
 LARGE = Load("large", "4 x 900 KB", 4, 900_000, 1024, PARTITIONS)
+# Its size is before compression.
+COMPRESSED = Load("compressed", "16 x 18 KB of zstd", 16, 18_000, 1024, PARTITIONS, "zstd")
 BULK = (MEDIUM, LARGE)
 LOADS = {load.name: load for load in (SINGLE, SMALL, MEDIUM, LARGE)}
 # Requests per second of SMALL, where something else is the variable.
 BACKGROUND_RATE = 5_000
+FIXED_RUNS = 5
 
 
 def is_saturated(offered: float, achieved: float) -> bool:

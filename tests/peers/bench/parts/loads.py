@@ -9,7 +9,7 @@ from ..cluster import Cluster
 from ..options import Options
 from ..results import BARE, Measurement, Sample
 from ..run import Run
-from ..workloads import LARGE, MEDIUM, MIB, SINGLE, SMALL, Load
+from ..workloads import COMPRESSED, LARGE, MEDIUM, MIB, SINGLE, SMALL, Load
 
 LIMITS = 4  # that `sordini bench --limits-only` measures
 
@@ -60,6 +60,17 @@ def synced(load: Load, run: Run, clusters: Sequence[Cluster]) -> None:
     produce = partial(client.produce, run, load=load, seconds=seconds, settings=settings)
     for cluster in run.order([cluster for cluster in clusters if cluster.is_jvm]):
         run.turn("synced", load.title, cluster, produce)
+
+
+def compressed_seconds(options: Options) -> float:
+    return options.share(4)
+
+
+def compressed(run: Run, clusters: Sequence[Cluster]) -> None:
+    seconds = compressed_seconds(run.options)
+    produce = partial(client.produce, run, load=COMPRESSED, seconds=seconds)
+    for cluster in run.order(clusters):
+        run.turn("compressed", COMPRESSED.title, cluster, produce)
 
 
 def tls(load: Load, run: Run, clusters: Sequence[Cluster]) -> None:

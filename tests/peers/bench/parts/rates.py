@@ -6,9 +6,12 @@ from functools import partial
 
 from .. import client
 from ..cluster import Cluster
+from ..meter import Meter
 from ..options import Options
+from ..results import Sample, median_of
 from ..run import Run
-from ..workloads import BACKGROUND_RATE, SMALL
+from ..workloads import BACKGROUND_RATE, FIXED_RUNS, SMALL
+from .warmup import LEAD_IN
 
 FIRST_RATE = {1: 2_000, 3: 1_000}  # requests per second, by the number of nodes
 # Lower than the share that counts as saturated, so that one stall does not end a curve.
@@ -43,11 +46,21 @@ def measure(run: Run, clusters: Sequence[Cluster]) -> None:
 
 
 def fixed_seconds(options: Options) -> float:
-    return options.share(4)
+    """Of each run."""
+    return options.share(12)
+
+
+def repeated(run: Run, cluster: Cluster) -> Sample:
+    """The host's pauses decide the p99 of a single run, so each figure is a median."""
+    seconds, words = fixed_seconds(run.options), [*SMALL.arguments(), f"--rate={BACKGROUND_RATE}"]
+    samples = []
+    with client.topic(run, cluster, SMALL.partitions) as topic:
+        for lead_in in [run.options.lead_in] + [LEAD_IN] * (FIXED_RUNS - 1):
+            command = client.bench(run, cluster, topic, seconds, *words, lead_in=lead_in)
+            samples.append(client.metered(run, Meter(cluster), command, seconds))
+    return median_of(samples)
 
 
 def fixed(run: Run, clusters: Sequence[Cluster]) -> None:
-    seconds = fixed_seconds(run.options)
-    produce = partial(client.produce, run, load=SMALL, seconds=seconds, rate=BACKGROUND_RATE)
     for cluster in run.order(clusters):
-        run.turn("fixed", SMALL.title, cluster, produce)
+        run.turn("fixed", SMALL.title, cluster, partial(repeated, run))

@@ -9,16 +9,26 @@ from ..cluster import Cluster
 from ..options import Options
 from ..results import (
     BUDGETED,
+    CHECKED,
     FEW_IDLE,
     INLINE,
     MANY_IDLE,
     THREADED,
+    UNCHECKED,
     UNRESTRICTED,
     Sample,
 )
 from ..run import Run
 from ..sordini import Sordini
-from ..workloads import BACKGROUND_RATE, BUDGET_BYTES, FEW_PARTITIONS, SINGLE, SMALL, Load
+from ..workloads import (
+    BACKGROUND_RATE,
+    BUDGET_BYTES,
+    COMPRESSED,
+    FEW_PARTITIONS,
+    SINGLE,
+    SMALL,
+    Load,
+)
 from .warmup import warm_up
 
 THREADS_KEY, BUDGET_KEY = "num.network.threads", "memory.budget.bytes"
@@ -57,6 +67,11 @@ def threads(run: Run) -> None:
     count = max(1, min(3, len(os.sched_getaffinity(0)) - 1))
     settings = {INLINE: {THREADS_KEY: "0"}, THREADED: {THREADS_KEY: str(count)}}
     compare(run, "threads", settings, [SMALL])
+
+
+def validation(run: Run) -> None:
+    settings = {CHECKED: {}, UNCHECKED: {"log.batch.check": "header"}}
+    compare(run, "validation", settings, [COMPRESSED])
 
 
 def budget(run: Run) -> None:

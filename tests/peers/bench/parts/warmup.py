@@ -11,7 +11,7 @@ from ..meter import Meter
 from ..options import Options
 from ..results import Sample
 from ..run import Run
-from ..workloads import LARGE, MEDIUM, PARTITIONS, SINGLE, SMALL
+from ..workloads import COMPRESSED, LARGE, MEDIUM, PARTITIONS, SINGLE, SMALL
 
 # The other loads come first, so that the JIT does not specialize the code for one of them.
 FIRST = (LARGE, MEDIUM, SINGLE)
@@ -39,7 +39,7 @@ def warm_kafka(run: Run, tls: bool, cluster: Cluster) -> Sample:
     compiler_cores: list[float] = []
     # Two topics, so that the JIT has also seen one come and go.
     with kafka.compiling_first(cluster), client.topic(run, cluster, PARTITIONS) as topic:
-        for load in FIRST:
+        for load in [COMPRESSED] * ("compressed" in run.options.only) + [*FIRST]:
             if time.monotonic() < deadline:
                 words = load.arguments()
                 run.execute(client.bench(run, cluster, topic, seconds, *words, tls=tls, lead_in=0))

@@ -1,0 +1,1 @@
+"""Loads at a fixed rate through real client libraries."""
