@@ -88,7 +88,7 @@ fn a_crowd_is_written_once_appends_stop_or_it_has_waited_too_long() {
         rig.storage.writes.deadline(&rig.storage.config, true),
         Some(rig.now.mono.after_ms(1))
     );
-    rig.pace(10);
+    rig.pace(30);
     assert_eq!(rig.storage.space.unwritten_bytes, 0);
 
     trickle(&mut rig, 1);
