@@ -6,6 +6,7 @@ mod common;
 mod contract;
 mod extreme;
 mod full;
+mod goals;
 mod growth;
 mod image;
 mod regressions;

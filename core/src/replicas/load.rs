@@ -291,6 +291,7 @@ impl Replicas {
             slice.node = Some(NodeReport {
                 disk_bytes: local.config.disk_bytes.unwrap_or(0),
                 free_bytes: now.disk_free.saturating_sub(store.storage.levels().unwritten_bytes),
+                reserve_bytes: store.storage.reserve_bytes(),
                 ..load.summarize(&config, now.mono)
             });
         }

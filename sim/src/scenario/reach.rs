@@ -25,6 +25,7 @@ enum Need {
 use Need::{Any, Kind, Text, Without};
 
 const CLUSTER: Need = Text("cluster = true");
+const BALANCER: Need = Text("balance.interval.ms");
 const TINY: Need = Text("size = \"tiny\"");
 const WORKERS: Need = Text("check_ns_max = 1\n");
 const DAMAGE: Need = Kind(DESTRUCTIVE);
@@ -63,6 +64,8 @@ const MARKS: &[(&str, &[Need])] = &[
     ("AbortedRebuilt", &[TRANSACTIONS, Text("aborted_filed_min"), DAMAGE]),
     ("AppendQueued", &[CLUSTER, Text("replication_bytes_max")]),
     ("BacklogFull CacheHeld GroupQueued RequestStalled", &[TINY]),
+    ("BalanceBraked DiskRelieved LeaderBalanced MoveCancelled NodeDemoted NodeLost", &[BALANCER]),
+    ("RackRestored ReplicaBalanced ReplicaReplaced VoteMoved", &[BALANCER]),
     ("BatchAway BatchQueued WorkersBusy", &[WORKERS]),
     ("BlockByBlock GroupLost HardStateLost MarkedFaulty OwnerLost", &[DAMAGE]),
     ("RottenTailCut StartRefused SuspicionOutlived", &[DAMAGE]),

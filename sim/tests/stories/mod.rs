@@ -1,5 +1,6 @@
 //! Stories of one broker on a simulated disk, told operation by operation.
 
+mod balancing;
 mod broker;
 mod contradictions;
 mod damage;

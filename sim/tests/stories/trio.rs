@@ -1,4 +1,4 @@
-//! Three nodes with one cluster id, driven by hand, on disks and links without latency.
+//! Nodes with one cluster id, usually three, driven by hand, on disks and links without latency.
 
 use super::broker::{PRODUCE, produce};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -7,7 +7,7 @@ use sordini_core::limits::Limits;
 use sordini_core::node::{Node, Stage};
 use sordini_core::partition::Partition;
 use sordini_core::seam::{self, Adapters, CloseReason, ConnId, Event, Fact, Job, ListenerId};
-use sordini_core::seam::{NetOp, NodeId, Outbox};
+use sordini_core::seam::{Hidden, NetOp, NodeId, Outbox, Part};
 use sordini_core::shard::Shard;
 use sordini_log::{Mono, Now, StorageConfig, Wall};
 use sordini_sim::platter::Platter;
@@ -21,18 +21,25 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 const RESERVE: u64 = 1 << 20;
 
-#[derive(Clone, Default)]
-pub struct Trio {
-    pub disks: [Platter; 3],
+pub type Trio = Nodes<3>;
+
+#[derive(Clone)]
+pub struct Nodes<const N: usize> {
+    pub disks: [Platter; N],
     /// Why the last process of each node stopped by itself, if it did.
-    pub fatal: [Option<String>; 3],
+    pub fatal: [Option<String>; N],
     pub warnings: Vec<String>,
     /// A node whose peer traffic is held back.
     pub isolated: Option<usize>,
     /// A node that stores no records, because its disk is far below the reserve.
     pub starved: Option<usize>,
     /// The nodes whose disks complete nothing.
-    pub stuck: [bool; 3],
+    pub stuck: [bool; N],
+    /// A node whose process does not run.
+    pub frozen: Option<usize>,
+    pub racks: [Option<&'static str>; N],
+    /// The size of each file system and what others use of it, if its node is to know them.
+    pub volumes: [Option<(u64, u64)>; N],
     /// Broker settings beyond the usual ones.
     pub settings: Vec<(&'static str, &'static str)>,
     /// Storage settings in place of the smallest ones.
@@ -41,7 +48,7 @@ pub struct Trio {
     pub is_full: bool,
     /// The responses to clients, and whether the connection was closed.
     responses: BTreeMap<ConnId, (Option<Bytes>, bool)>,
-    shards: [Option<Shard>; 3],
+    shards: [Option<Shard>; N],
     /// Sender and receiver of each peer connection.
     conns: BTreeMap<ConnId, [usize; 2]>,
     events: VecDeque<(usize, Event)>,
@@ -65,6 +72,32 @@ impl seam::Workers for Collected {
     }
 }
 
+impl<const N: usize> Default for Nodes<N> {
+    fn default() -> Self {
+        Nodes {
+            disks: std::array::from_fn(|_| Platter::default()),
+            fatal: [const { None }; N],
+            warnings: Vec::new(),
+            isolated: None,
+            starved: None,
+            stuck: [false; N],
+            frozen: None,
+            racks: [None; N],
+            volumes: [None; N],
+            settings: Vec::new(),
+            storage: None,
+            is_full: false,
+            responses: BTreeMap::new(),
+            shards: [const { None }; N],
+            conns: BTreeMap::new(),
+            events: VecDeque::new(),
+            held: Vec::new(),
+            ms: 0,
+            serial: 0,
+        }
+    }
+}
+
 impl Trio {
     /// A running cluster with one record in topic `t`.
     pub fn founded() -> Trio {
@@ -74,7 +107,9 @@ impl Trio {
         trio.write();
         trio
     }
+}
 
+impl<const N: usize> Nodes<N> {
     /// Starts nodes together, and lets them settle.
     pub fn start(&mut self, nodes: &[usize]) {
         nodes.iter().for_each(|n| self.boot(*n, true));
@@ -89,7 +124,9 @@ impl Trio {
         ];
         let more = self.settings.iter().map(|(key, value)| (key.to_string(), value.to_string()));
         let mut config = BrokerConfig::new(given.into_iter().chain(more).collect()).expect("valid");
-        config.members = (0..3).filter(|_| is_clustered).map(NodeId).collect();
+        config.members = (0..N as i32).filter(|_| is_clustered).map(NodeId).collect();
+        config.rack = self.racks[n].map(str::to_owned);
+        config.disk_bytes = self.volumes[n].map(|(size, _)| size);
         self.serial += 1;
         let seed = std::array::from_fn(|i| self.serial.to_le_bytes()[i % 8]);
         let storage = StorageConfig {
@@ -125,8 +162,8 @@ impl Trio {
         self.shards[n].as_ref().map(Shard::node)
     }
 
-    pub fn serving(&self) -> [bool; 3] {
-        [0, 1, 2].map(|n| self.node(n).is_some_and(|node| node.stage() == Stage::Serving))
+    pub fn serving(&self) -> [bool; N] {
+        std::array::from_fn(|n| self.node(n).is_some_and(|node| node.stage() == Stage::Serving))
     }
 
     /// A node's replica of `t`.
@@ -206,14 +243,15 @@ impl Trio {
 
     /// The node that leads `t`.
     pub fn leader(&self) -> Option<usize> {
-        (0..3).find(|n| self.replica(*n).is_some_and(|p| p.leads().is_some()))
+        (0..N).find(|n| self.replica(*n).is_some_and(|p| p.leads().is_some()))
     }
 
     pub fn run(&mut self, ms: u64) {
         self.events.extend(self.held.drain(..));
         for _ in 0..ms / 50 {
             self.ms += 50;
-            self.events.extend((0..3).map(|n| (n, Event::Tick)));
+            let running = (0..N).filter(|n| self.frozen != Some(*n));
+            self.events.extend(running.map(|n| (n, Event::Tick)));
             // Without latency, an endless exchange would keep time from advancing.
             for _ in 0..2000 {
                 let Some((n, event)) = self.events.pop_front() else { break };
@@ -241,6 +279,9 @@ impl Trio {
 
     fn turn(&mut self, n: usize, event: Event) {
         let Some(shard) = &mut self.shards[n] else { return };
+        if self.frozen == Some(n) {
+            return self.held.push((n, event));
+        }
         if let (Event::Bytes { conn, .. }, Some(isolated)) = (&event, self.isolated)
             && self.conns.get(conn).is_some_and(|ends| ends.contains(&isolated))
         {
@@ -250,7 +291,10 @@ impl Trio {
         let disk_free = match self.is_full {
             _ if self.starved == Some(n) => 0,
             true => RESERVE - 1,
-            false => 1 << 50,
+            false => self.volumes[n].map_or(1 << 50, |(size, foreign)| {
+                let storage = shard.node().storage();
+                size - foreign - storage.log_ids().map(|log| storage.size(log)).sum::<u64>()
+            }),
         };
         let now = Now { mono: Mono(0).after_ms(self.ms), wall, disk_free };
         let (mut net, mut out) = (Collected::default(), Outbox::default());
@@ -292,7 +336,13 @@ impl Trio {
             }
             NetOp::Send { conn, body } => {
                 let Some(&[_, to]) = self.conns.get(&conn) else { return };
-                let bytes = BytesMut::from(body.joined().expect("peers send no files"));
+                let mut bytes = BytesMut::new();
+                for part in body.parts {
+                    let (Part::Memory(part) | Part::Secret(Hidden(part))) = part else {
+                        panic!("peers send no files")
+                    };
+                    bytes.put(part);
+                }
                 self.events.push_back((n, Event::Sent { conn, bytes: bytes.len() as u64 }));
                 self.events.push_back((to, Event::Bytes { conn, bytes }));
             }

@@ -33,7 +33,8 @@ pub const RESIZING_KEYS: [&str; 6] = [
 
 /// Keys whose default depends on other keys, the machine or the cluster. [`Row::doc`] gives the
 /// rule, and [`Lookup`](super::lookup::Lookup) the result.
-pub const DERIVED_DEFAULTS: [&str; 8] = [
+pub const DERIVED_DEFAULTS: [&str; 9] = [
+    "balance.mode",
     "default.replication.factor",
     "journal.bytes",
     "log.cleaner.dedupe.buffer.size",

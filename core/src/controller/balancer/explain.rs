@@ -374,7 +374,7 @@ impl Controller {
         };
         let jobs = &mut self.balancer.term.jobs.all;
         let job = jobs.get_mut(&number).ok_or(
-            "the plan is gone, since the controller has changed or others were asked for. Ask again",
+            "the plan is gone: the controller has changed, or others were asked for. Ask again",
         )?;
         let (done, total) = job.round.as_ref().map_or((0, 0), Round::progress);
         let Some(plan) = job.plan.take() else {

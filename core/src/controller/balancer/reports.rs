@@ -94,7 +94,8 @@ pub(super) struct Report {
 impl Report {
     pub fn disk(&self) -> Option<Disk> {
         let (_, stored) = self.logs.as_ref()?;
-        Some(Disk::new(Some(self.node.disk_bytes), self.node.free_bytes, *stored))
+        let disk = Disk::new(Some(self.node.disk_bytes), self.node.free_bytes, *stored);
+        Some(Disk { reserve: self.node.reserve_bytes, ..disk })
     }
 }
 
@@ -368,9 +369,12 @@ impl Controller {
                 .extend(reports.disk(*node).map(|disk| (*node, limits.map(|l| disk.room(l)))));
         }
         for partition in self.proposed.topics().flat_map(|topic| &topic.partitions) {
-            let measure = sizes.measure(&self.proposed, partition, view.leader(partition.log));
+            let leader = view.leader(partition.log);
+            let measure = sizes.measure(&self.proposed, partition, leader);
             let need = |bytes| config.with_growth(bytes, measure.growth_rate());
-            space.needs.push(measure.is_known.then(|| need(measure.load.bytes)));
+            // Without a leader it may never be reported. If it proves too large, it is cancelled.
+            let may_move = measure.is_known || leader.is_none();
+            space.needs.push(may_move.then(|| need(measure.load.bytes)));
             for (node, bytes) in &measure.lacking {
                 let bytes = i128::from(mutant!(V04, need(*bytes), 0));
                 space.room.entry(*node).and_modify(|room| *room = room.map(|room| room - bytes));

@@ -38,6 +38,8 @@ pub struct NodeReport {
     pub disk_bytes: u64,
     /// What is free once the journalled batches are in their segments.
     pub free_bytes: u64,
+    /// With less than that, it takes no more records.
+    pub reserve_bytes: u64,
     /// For how long it has measured.
     pub uptime_ms: u64,
     /// Its median journal sync since the last report, or 0 without any.
@@ -83,7 +85,7 @@ pub(super) fn put(out: &mut BytesMut, message: &LoadMessage) {
     }
     if let Some(node) = &slice.node {
         put_numbers(out, &[node.disk_bytes, node.free_bytes, node.uptime_ms, node.sync_us]);
-        put_numbers(out, &[node.paused_percent, node.freezes, node.errors]);
+        put_numbers(out, &[node.paused_percent, node.freezes, node.errors, node.reserve_bytes]);
     }
 }
 
@@ -104,10 +106,11 @@ pub(super) fn read(bytes: &mut Bytes) -> Option<LoadMessage> {
     let mut slice = LoadSlice { report, index, logs, node: None };
     if is_last {
         let [disk_bytes, free_bytes, uptime_ms, sync_us] = numbers(bytes)?;
-        let [paused_percent, freezes, errors] = numbers(bytes)?;
+        let [paused_percent, freezes, errors, reserve_bytes] = numbers(bytes)?;
         slice.node = Some(NodeReport {
             disk_bytes,
             free_bytes,
+            reserve_bytes,
             uptime_ms,
             sync_us,
             paused_percent,

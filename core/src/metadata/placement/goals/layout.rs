@@ -20,11 +20,13 @@ pub struct Disk {
     pub free: u64,
     /// The bytes of its logs.
     pub stored: u64,
+    /// What must stay free for the node to take records.
+    pub reserve: u64,
 }
 
 impl Disk {
     pub fn new(size: Option<u64>, free: u64, stored: u64) -> Disk {
-        Disk { size: size.filter(|size| *size > 0), free, stored }
+        Disk { size: size.filter(|size| *size > 0), free, stored, reserve: 0 }
     }
 
     pub fn used(self) -> u64 {
@@ -34,12 +36,13 @@ impl Disk {
     /// The bytes that it can take until it is so full; negative beyond that. Logs that take under
     /// a hundredth of a large disk are not what fills it, and moving them would not help.
     pub fn room(self, percent: u64) -> i128 {
-        let Some(size) = self.size else { return self.free.into() };
+        let usable = i128::from(self.free) - i128::from(self.reserve);
+        let Some(size) = self.size else { return usable };
         let room = i128::from(size) * i128::from(percent) / 100 - i128::from(self.used());
         let negligible = i128::from(size / 100) - i128::from(self.stored);
         match size >= SHARED_DISK_BYTES {
-            true => room.max(negligible.min(i128::from(self.free / 2))),
-            false => room,
+            true => room.max(negligible.min(usable / 2)).min(usable),
+            false => room.min(usable),
         }
     }
 }
