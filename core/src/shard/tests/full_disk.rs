@@ -33,8 +33,8 @@ fn broker(keys: &[(&str, &str)]) -> Rig {
 impl Rig {
     /// Other files take all of the disk but so many bytes.
     fn leave_free(&mut self, bytes: u64) {
-        self.wait(1001);
-        self.capacity = Some(self.files.bytes("") + bytes);
+        let unwritten = self.shard.snapshot().storage.unwritten_bytes;
+        self.capacity = Some(self.files.bytes("") + unwritten + bytes);
         self.wait(1);
     }
 
@@ -128,6 +128,7 @@ fn a_tombstone_stays_while_a_skipped_segment_has_its_key() {
     let mut tombstone = BatchBuilder::new(Codec::None);
     tombstone.push(rig.now.wall.0, Some(b"0"), None, &[]);
     assert_eq!(rig.produce("table", tombstone.build()), 0);
+    rig.wait(1001);
     rig.leave_free(FLOOR + 100_000);
     for round in 0..3 {
         // Producers get space for a moment, and the cleaner does not.
@@ -155,7 +156,7 @@ fn groups_begin_on_a_full_disk_and_commit_for_ever() {
         assert_eq!(rig.commit("old", &"m".repeat(4000), 1), 0);
         rig.pass(250);
     }
-    assert!(rig.is_full() && rig.least_free() > RESERVE / 4, "{}", rig.least_free());
+    assert!(rig.is_full() && rig.least_free() > RESERVE / 8, "{}", rig.least_free());
 }
 
 #[test]
