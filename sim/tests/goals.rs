@@ -240,7 +240,7 @@ fn a_month(nodes: usize, partitions: usize) {
     for p in 0..partitions {
         // The first nodes get more, and some partitions share a rack.
         let first = chance.index(nodes).min(chance.index(2 * nodes)) as i32;
-        let last = if p % 50 == 0 { 4 } else { 2 };
+        let last = if p.is_multiple_of(50) { 4 } else { 2 };
         let replicas = [0, 1, last].map(|n| (first + n) % nodes as i32);
         model.add(&replicas, chance.exponential(GIB), chance.exponential(100_000));
     }
