@@ -261,6 +261,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "found by this simulator",
     },
     Mutant {
+        id: "D02",
+        change: "an upload reads beyond its chunk, and the next one reads that again",
+        known_from: "found by this simulator",
+    },
+    Mutant {
         id: "E01",
         change: "segments that are in both tiers count twice towards retention.bytes",
         known_from: "planted in Sordini 98035f40, whose swarm missed it",

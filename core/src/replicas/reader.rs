@@ -122,6 +122,11 @@ impl LogReader {
         self.piece_bytes = bytes;
     }
 
+    /// Reads no more than `room` bytes at a time, or else one batch.
+    pub(crate) fn fit_into(&mut self, room: u64) {
+        self.piece_bytes = room.clamp(1, u64::from(PIECE_BYTES)) as u32;
+    }
+
     /// Continues reading at `next`.
     pub fn skip_to(&mut self, next: Offset) {
         self.next = next;

@@ -175,6 +175,11 @@ impl Uploads {
             && let Some((Stage::Ready(mut reading), bytes)) = self.active.remove(&log)
             && reading.is_valid(replicas)
         {
+            // What does not fit would be read again for the next chunk.
+            if mutant!(D02, reading.lost.is_none(), false) {
+                let room = cx.local.limits.chunk_bytes_max.saturating_sub(reading.builder.bytes());
+                reading.reader.fit_into(room);
+            }
             let ticket = Ticket::Upload(log);
             let piece = replicas.cold_reads().read_next(cx.turn, &mut reading.reader, ticket);
             self.on_piece(replicas, cx, (reading, bytes), piece);
@@ -315,6 +320,8 @@ impl Uploads {
             }
             reading.builder.push(batch);
         }
+        is_done |=
+            reading.lost.is_none() && reading.builder.bytes() >= cx.local.limits.chunk_bytes_max;
         let stage = if is_done { reading.send(replicas) } else { Some(Stage::Ready(reading)) };
         self.active.extend(stage.map(|stage| (log, (stage, bytes))));
     }

@@ -117,7 +117,9 @@ impl Uploader {
         if let Some(mut reading) = self.reading.take_if(|reading| !reading.is_reading)
             && reading.is_valid(replicas)
         {
+            let room = cx.local.limits.chunk_bytes_max.saturating_sub(reading.builder.bytes());
             let reader = &mut reading.reader;
+            reader.fit_into(room);
             let piece = replicas.cold_reads().read_next(cx.turn, reader, Ticket::Cut);
             self.on_piece(replicas, cx, reading, piece);
         }
@@ -234,7 +236,8 @@ impl Uploader {
             }
             reading.builder.push(batch);
         }
-        match reading.reader.next() >= reading.until {
+        let is_full = reading.builder.bytes() >= cx.local.limits.chunk_bytes_max;
+        match is_full || reading.reader.next() >= reading.until {
             true => self.send(replicas, *reading),
             false => self.reading = Some(reading),
         }
