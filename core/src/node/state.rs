@@ -39,6 +39,11 @@ impl Node {
         self.replicas.remote_cache.bytes()
     }
 
+    /// The size of the batches that wait for a worker, or are with one.
+    pub fn validation_bytes(&self) -> u64 {
+        self.replicas.validation.bytes()
+    }
+
     /// The broker's configuration.
     pub fn config(&self) -> &BrokerConfig {
         &self.local.config

@@ -152,7 +152,7 @@ impl Replicas {
         waits: &mut Waits,
         ctx: &mut TurnContext<'_>,
     ) {
-        while let Some(log) = self.validation.next_held(self.store.storage.room()) {
+        while let Some(log) = self.validation.next_held(&self.store.storage) {
             self.drain_queue(local, peers, waits, ctx, log);
         }
     }

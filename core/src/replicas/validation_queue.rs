@@ -206,8 +206,8 @@ impl ValidationQueue {
     }
 
     /// Takes a log that has waited for journal capacity, if there is some now.
-    pub(super) fn next_held(&mut self, room: Room) -> Option<LogId> {
-        self.held.pop_front_if(|_| room != Room::Full)
+    pub(super) fn next_held(&mut self, storage: &Storage) -> Option<LogId> {
+        self.held.pop_front_if(|_| storage.room() != Room::Full)
     }
 
     /// Fails all batches that wait for a partition, including those that workers have.

@@ -47,7 +47,7 @@ const KIB: u64 = 1024;
 
 bounds! {
     LoneRereads "disk reads for one client",
-    Rule::Always("bytes of a log that were read and not sent: 3 times its size"),
+    Rule::Always("bytes of a log that were read and not sent: its size for each node, and twice more"),
     "a reader keeps what it has read ahead until its turn, so a backlog is read about once";
 
     Rereads "disk reads for many clients",
@@ -105,6 +105,10 @@ bounds! {
     Batches "memory of cached and unwritten batches",
     Rule::Always("the cache, the backlog, the journal's queue and the journal"),
     "unwritten batches stay cached, and recovery replays at most the journal";
+
+    Validation "memory of batches for workers",
+    Rule::Always("check_bytes_max, and four of the largest requests"),
+    "beyond that limit, a request that would add to them waits";
 
     RemoteCache "memory of the store's cache",
     Rule::Always("remote_cache_bytes, and twice the largest download"),

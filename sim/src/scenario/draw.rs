@@ -332,7 +332,9 @@ fn limits(chance: &mut Chance, out: &mut String, shape: &Shape) {
         ("scan_items_max", &[1, 2, 5]),
         ("replication_bytes_max", &[1000, 20_000]),
     ] {
-        if chance.odds(1, 6) {
+        // Tiny slices wake each node every millisecond, which doubles the cost of a cluster.
+        let one_in = if key == "scan_items_max" && shape.is_cluster() { 15 } else { 6 };
+        if chance.odds(1, one_in) {
             let _ = writeln!(out, "{key} = {}", chance.pick(nasty));
         }
     }

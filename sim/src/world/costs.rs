@@ -44,6 +44,7 @@ pub(super) struct Meter {
     conns: Vec<Connection>,
     /// The connections on which a consumer has fetched.
     consumers: u64,
+    largest_request: u64,
     largest_message: u64,
     largest_download: u64,
     idle: idle::Idle,
@@ -139,6 +140,7 @@ impl World {
         let (meter, len) = (&mut self.meter, frame.len() as u64);
         meter.totals[Count::Requests] += 1;
         meter.totals[Count::RequestBytes] += len;
+        meter.largest_request = meter.largest_request.max(len);
         match frame.get(4..6).map(|key| i16::from_be_bytes([key[0], key[1]])) {
             Some(ProduceRequest::API_KEY) => meter.totals[Count::Accepted] += len,
             Some(FetchRequest::API_KEY | ShareFetchRequest::API_KEY) => {
@@ -246,6 +248,8 @@ impl World {
             + levels.journal_bytes;
         let held = levels.cached_bytes.max(levels.unwritten_bytes);
         meter.observe(Measure::Batches, held, allowed, scene);
+        let allowed = self.scenario.limits.check_bytes_max + 4 * meter.largest_request;
+        meter.observe(Measure::Validation, core.validation_bytes(), allowed, scene);
         let cached = core.remote_cache_bytes();
         // Memory is reserved before the download, which may never complete.
         let block = meter.largest_download.max(self.scenario.limits.chunk_block_bytes as u64);
@@ -297,8 +301,10 @@ impl World {
         let left = replica.unsent.saturating_sub(READS_PER_BYTE_SENT * (sent - sent_before));
         replica.unsent = len + if reasons == reasons_before { left } else { 0 };
         let (unsent, size) = (replica.unsent, stored.max(replica.appended).max(len));
+        // A chunk, a tail, a client and each follower may have a read in flight.
+        let readers = 2 + self.nodes.len() as u64;
         let (measure, times) =
-            if self.lively { (Measure::Rereads, 100) } else { (Measure::LoneRereads, 3) };
+            if self.lively { (Measure::Rereads, 100) } else { (Measure::LoneRereads, readers) };
         let scene = Scene { at: self.now, node: Some(node), log: Some(log) };
         self.meter.observe(measure, unsent, times * (size + LOG_BYTES_MORE), scene);
     }

@@ -23,7 +23,7 @@ use sordini_wire::primitive::Records;
 const CHECK: &str = "shares";
 const GROUP: &str = "share-audit";
 /// The fetches that each leader gets.
-const POLLS: i32 = 30;
+const POLLS: i32 = 50;
 /// The default lock duration.
 const LOCK_MS: u64 = 30_000;
 
