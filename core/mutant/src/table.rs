@@ -417,6 +417,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Sordini 98035f40; KAFKA-20785",
     },
     Mutant {
+        id: "H07",
+        change: "a leader sends a fetch of deleted records to a follower",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
         id: "I01",
         change: "an import compares replicas by their last segment, and takes the shorter one",
         known_from: "Sordini 119bbe5",

@@ -24,6 +24,7 @@ pub use crate::response::read_error_code as error_code;
 use crate::waits::Served;
 
 use sordini_log::Offset;
+use sordini_mutant::mutant;
 use sordini_raft::NodeId;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::fetch::{FetchRequest, FetchResponse, FetchTopic};
@@ -202,7 +203,9 @@ fn nearer(node: &Node, target: &Target, rack: &str) -> Option<NodeId> {
         .log_of(&topic, target.partition)
         .filter(|log| node.replicas.partitions.leads(*log))?;
     let from = Offset(u64::try_from(target.offset).ok()?);
-    (node.config().rack.as_deref() != Some(rack))
+    // Clients reset their offset only when the leader itself finds it out of range.
+    let is_in_range = mutant!(H07, from >= node.replicas.partition(log).log_start(), true);
+    (is_in_range && node.config().rack.as_deref() != Some(rack))
         .then(|| node.replicas.partitions.follower_in(&node.peers, log, rack, from))?
 }
 

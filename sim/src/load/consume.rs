@@ -45,6 +45,8 @@ struct Consume {
 struct Fetch {
     partition: i32,
     bytes_max: i32,
+    /// The version that it repeats after a follower has found the offset out of range.
+    version: Option<i16>,
 }
 
 fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
@@ -77,6 +79,7 @@ impl Load for Consume {
         self.next = Some(Fetch {
             partition: ctx.chance.below(partitions as u64) as i32,
             bytes_max: *ctx.chance.pick(&[1, 300, 100_000]),
+            version: None,
         });
     }
 
@@ -90,7 +93,7 @@ impl Load for Consume {
             let version = *ctx.chance.pick(&[1, 4, 6, 11]);
             return Some(ctx.ask(&request, version, i64::from(fetch.partition)));
         }
-        let version = *ctx.chance.pick(&[4, 7, 11, 12]);
+        let version = fetch.version.unwrap_or_else(|| *ctx.chance.pick(&[4, 7, 11, 12]));
         let at = self.positions[fetch.partition as usize];
         let mut request =
             wire::fetch(&topic.name, fetch.partition, at, fetch.bytes_max, self.wait_ms);
@@ -130,6 +133,11 @@ impl Load for Consume {
             }
             Err(code @ (6 | 56)) => return Ok(Outcome::Unknown(code)),
             Err(code) if ctx.is_retriable(asked, code) => return Ok(Outcome::Unknown(code)),
+            // A follower may learn of a deletion first, so real clients go back to the leader.
+            Err(1) if asked.is_stale_fetch && *position < ctx.ledger.start_max(part) => {
+                self.next = self.next.map(|fetch| Fetch { version: Some(asked.version), ..fetch });
+                return Ok(Outcome::Unknown(1));
+            }
             // Deleted meanwhile.
             Err(1) if *position < ctx.ledger.start_max(part) => {
                 (self.astray, self.waiting) = (true, None);

@@ -322,6 +322,10 @@ impl Poll {
             Err(UNKNOWN_EPOCH) if ctx.ledger.is_cluster && self.named.contains(&part) => {
                 return Ok(Outcome::Unknown(UNKNOWN_EPOCH));
             }
+            // A follower may learn of a deletion first.
+            Err(1) if asked.is_stale_fetch && *position < ctx.ledger.start_max(part) => {
+                return Ok(Outcome::Unknown(1));
+            }
             // Deleted meanwhile.
             Err(1) if *position < ctx.ledger.start_max(part) => {
                 self.astray.insert(part);
