@@ -6,6 +6,7 @@
 
 pub mod access;
 pub mod admin;
+pub mod balance;
 pub mod causes;
 pub mod census;
 pub mod configs;
@@ -197,6 +198,8 @@ pub struct Ledger {
     pub is_tiered: bool,
     /// The nodes, as their operator sees them.
     pub fleet: fleet::Fleet,
+    /// The phase of the checks of balancing.
+    pub balance: balance::Balance,
     /// What is installed on its machines.
     pub releases: releases::Releases,
     /// The replicas of each partition at rest, with its name.

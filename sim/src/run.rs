@@ -117,6 +117,7 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
         return Ok(());
     }
     world.now = world.now.max(span);
+    world.await_balance()?;
     world.check_availability()?;
     world.check_incidents()?;
     let mut fork = world.fork_for_tool();

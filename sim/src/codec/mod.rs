@@ -19,6 +19,8 @@ static CODEC: LazyLock<Codec> = LazyLock::new(|| Codec { programs: table::progra
 
 /// The API key and the tag of Sordini's replies to `sordini store`.
 const STORE_REPLY: (Option<i16>, u32) = (Some(57), 21_332);
+/// The tagged field with the balancer's reply to DescribeQuorum.
+const BALANCE_REPLY: (Option<i16>, u32) = (Some(55), 21_333);
 
 /// Programs by API key and version.
 struct Codec {
@@ -173,8 +175,10 @@ impl<'a> Cursor<'a> {
             let end = self.at + len;
             match known.iter().find(|(known, _)| *known == tag) {
                 Some((_, steps)) => self.steps(steps)?,
-                // Only an UpdateFeatures request with a command about the store gets this tag.
-                None if self.key.is_some() && (self.key, tag) != STORE_REPLY => {
+                // Only a request with the same tag gets these.
+                None if self.key.is_some()
+                    && ![STORE_REPLY, BALANCE_REPLY].contains(&(self.key, tag)) =>
+                {
                     return self.wrong(format!("tag {tag} is unknown here"));
                 }
                 None => drop(self.take(len)?),

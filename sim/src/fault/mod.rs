@@ -24,6 +24,7 @@ mod disk_slow;
 mod disk_stuck;
 mod disk_swapped;
 mod eio;
+mod flapping;
 mod foreign_files;
 mod half_open;
 mod hard_links;
@@ -38,11 +39,13 @@ mod net_hold;
 mod net_slow;
 mod net_tiny;
 mod no_inodes;
+mod node_lost;
 mod pause;
 mod peer_link;
 mod power_loss;
 mod process_crash;
 mod process_stop;
+mod rack_down;
 mod release;
 mod segment_missing;
 mod stale_lap;
@@ -192,6 +195,7 @@ pub const FAULTS: &[Row] = &[
     disk_stuck::ROW,
     disk_swapped::ROW,
     eio::ROW,
+    flapping::ROW,
     foreign_files::ROW,
     half_open::ROW,
     hard_links::ROW,
@@ -206,11 +210,13 @@ pub const FAULTS: &[Row] = &[
     net_slow::ROW,
     net_tiny::ROW,
     no_inodes::ROW,
+    node_lost::ROW,
     pause::ROW,
     peer_link::ROW,
     power_loss::ROW,
     process_crash::ROW,
     process_stop::ROW,
+    rack_down::ROW,
     release::ROW,
     segment_missing::ROW,
     stale_lap::ROW,

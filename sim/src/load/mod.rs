@@ -11,6 +11,7 @@
 
 pub(crate) mod access;
 mod backups;
+mod balance_admin;
 pub(crate) mod committed;
 pub(crate) mod configs;
 mod consume;
@@ -44,6 +45,7 @@ mod seek;
 pub(crate) mod share;
 mod share_admin;
 mod single;
+mod skewed;
 mod spread;
 mod stranger;
 pub(crate) mod streams;
@@ -275,6 +277,7 @@ pub struct Row {
 pub const LOADS: &[Row] = &[
     access::ROW,
     backups::ROW,
+    balance_admin::ROW,
     configs::ROW,
     consume::ROW,
     consumer_groups::ROW,
@@ -304,6 +307,7 @@ pub const LOADS: &[Row] = &[
     seek::ROW,
     share::ROW,
     share_admin::ROW,
+    skewed::ROW,
     spread::ROW,
     stranger::ROW,
     streams::ROW,

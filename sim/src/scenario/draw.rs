@@ -28,7 +28,7 @@ pub fn draw(seed: u64) -> Scenario {
 }
 
 pub(super) fn text(seed: u64) -> String {
-    super::reach::aim(seed, &unaimed(seed))
+    super::balancing::draw(seed).unwrap_or_else(|| super::reach::aim(seed, &unaimed(seed)))
 }
 
 fn unaimed(seed: u64) -> String {

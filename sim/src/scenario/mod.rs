@@ -30,6 +30,7 @@
 //! within = "30s"
 //! ```
 
+mod balancing;
 mod draw;
 mod features;
 mod file_system;
@@ -50,6 +51,7 @@ mod timeouts;
 mod together;
 mod tool;
 
+pub use balancing::Machines;
 pub use draw::draw;
 pub use file_system::FileSystems;
 pub use pairs::{Pair, Pairs};
@@ -92,6 +94,8 @@ pub struct Scenario {
     pub founders: u32,
     /// The default replication factor of a cluster.
     pub replicas: u32,
+    /// Their racks and disk sizes.
+    pub machines: Machines,
     /// How many seeds a plain `sim run` takes.
     pub seeds: u64,
     /// The one seed that it is about, where it is about one.
@@ -179,11 +183,23 @@ impl Scenario {
             broker.members = (0..self.founders as i32).map(NodeId).collect();
             broker.replication_factor = self.replicas as i16;
             broker.given.insert(REPLICATION_FACTOR.into(), self.replicas.to_string());
-            if broker.reads_nearby {
-                broker.rack = Some(rack(node % RACKS));
+            if let Some(number) = self.rack_of(node) {
+                broker.rack = Some(rack(number));
             }
         }
+        broker.disk_bytes = self.disk_bytes_of(node).or(broker.disk_bytes);
         (broker, limits)
+    }
+
+    /// The number of a node's rack, if it has one.
+    pub fn rack_of(&self, node: u32) -> Option<u32> {
+        let nearby = self.broker.reads_nearby.then_some(node % RACKS);
+        self.machines.racks.map(|racks| node * racks / self.nodes).or(nearby)
+    }
+
+    /// The size of a node's disk, if the scenario gives one that the broker is told.
+    pub fn disk_bytes_of(&self, node: u32) -> Option<u64> {
+        self.machines.disk_bytes.iter().cycle().nth(node as usize).copied()
     }
 
     /// The topics that loads work on, by node and name, as the ledger numbers them.
@@ -286,6 +302,7 @@ impl Scenario {
             cluster,
             founders,
             replicas,
+            machines: Machines::read(root, nodes)?,
             seeds: root.number("seeds", 1..1 << 32)?.unwrap_or(20),
             seed: root.number("seed", 0..u64::MAX)?,
             span,

@@ -1,8 +1,10 @@
 //! How often the swarm draws each pair of features. This needs only the scenarios, and no runs.
 //!
 //! A feature is a workload, a fault, a tool, a setting, or something that happens to a topic. Two
-//! of the last kind count only on the same topic.
+//! of the last kind count only on the same topic. The runs of [`balancing`] follow fixed
+//! stories, and do not count.
 
+use super::balancing;
 use super::draw::text;
 use super::sections::{Section, sections};
 use super::shape::{DESTRUCTIVE, EXCLUSIONS, Runs};
@@ -97,6 +99,7 @@ impl Default for Pairs {
         let mut names = vec![ONE_NODE];
         names.extend(SETTINGS.iter().map(|(name, _)| name).chain(OF_TOPICS).chain(TOOLS));
         names.extend(LOADS.iter().map(|row| row.name).chain(FAULTS.iter().map(|row| row.name)));
+        names.retain(|name| !balancing::DRAWN_HERE.contains(name));
         let index = names.iter().copied().zip(0..).collect();
         let counts = (1..=names.len()).map(|len| vec![0; len]).collect();
         Pairs { names, index, counts, runs: 0 }
@@ -106,7 +109,9 @@ impl Default for Pairs {
 impl Pairs {
     /// Counts the scenario of a seed.
     pub fn add(&mut self, seed: u64) {
-        self.add_text(&text(seed));
+        if balancing::draw(seed).is_none() {
+            self.add_text(&text(seed));
+        }
     }
 
     fn add_text(&mut self, text: &str) {

@@ -66,6 +66,7 @@ impl Shape {
             Runs::LastEpochs => self.has_last_epochs,
         };
         (self.is_destructive || !DESTRUCTIVE.contains(&name))
+            && !super::balancing::DRAWN_HERE.contains(&name)
             && !EXCLUSIONS.iter().any(|row| applies(row.runs) && row.names.contains(&name))
     }
 }

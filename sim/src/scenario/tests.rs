@@ -91,7 +91,7 @@ fn every_seed_of_the_swarm_draws_a_scenario_that_can_be_read() {
 #[test]
 fn clusters_draw_every_load_fault_and_replication_factor() {
     let drawn: Vec<Scenario> = (0..3000).map(draw).filter(|scenario| scenario.cluster).collect();
-    assert!((1000..2000).contains(&drawn.len()), "plain seeds draw both topologies");
+    assert!((1000..2300).contains(&drawn.len()), "plain seeds draw both topologies");
     let loads = crate::load::LOADS.iter().map(|row| row.name);
     for name in loads.chain(crate::fault::FAULTS.iter().map(|row| row.name)) {
         let line = format!("kind = \"{name}\"");

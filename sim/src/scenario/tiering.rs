@@ -26,7 +26,7 @@ pub(super) const MARKS: &[&str] =
     &["ChunkDeleted", "ChunkUploaded", "CutTaken", "SegmentsOffloaded", "StartRaised"];
 
 /// Seeds with this bit are tiered, unless they have a focus; over a quarter of the others are.
-const ALWAYS_TIERED: u64 = 1 << 59;
+pub(super) const ALWAYS_TIERED: u64 = 1 << 59;
 
 pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
     let chance = &mut Chance::of(seed, Entity::World, Purpose::Tiering);

@@ -68,6 +68,7 @@ impl World {
     pub fn audit(&mut self) -> Result<(), Failure> {
         self.lively = false;
         self.recover()?;
+        self.stop_balancing()?;
         // An answer that waited for no sync may have come before its batch can be read.
         let synced = |world: &World| world.nodes.iter().all(|node| !node.up || node.has_synced());
         self.run_until(PATIENCE, "liveness", "the sync of acknowledged writes", synced)?;

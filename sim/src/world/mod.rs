@@ -39,6 +39,7 @@
 //! | `restart_audit` | processes die and others begin, and what each knows is written down |
 //! | `strikes` | faults begin and end, aimed at roles and moments |
 //! | `health` | who leads, and whether a cluster has converged |
+//! | `balancing` | automatic repair and balancing, against true sizes and rates |
 //! | `fleet` | the operator's commands on machines |
 //! | `levels` | what a node of an earlier release is sent and stores |
 //! | `replica_audit` | what each replica holds at rest |
@@ -56,6 +57,7 @@ mod audit;
 mod auditor;
 mod availability;
 mod backup;
+mod balancing;
 mod causes;
 mod census;
 mod change_audit;
@@ -225,6 +227,7 @@ pub struct World {
     pub story: Option<Vec<Line>>,
     replicas: replicas::Replicas,
     resizing: resizing::Resizing,
+    balancing: balancing::Balancing,
     /// What it says of replicas so far.
     stands: stands::Stands,
     /// What the story calls the logs of each node.
@@ -304,6 +307,7 @@ impl World {
             story: None,
             replicas: replicas::Replicas::default(),
             resizing: resizing::Resizing::default(),
+            balancing: balancing::Balancing::default(),
             stands: stands::Stands::new(),
             log_names: BTreeMap::new(),
             said: None,
@@ -364,6 +368,7 @@ impl World {
                 self.turn(node, life)?;
                 self.track_metadata();
                 self.follow_resizing(node)?;
+                self.follow_balancing(node)?;
                 let reached = self.new_marks(node, &before);
                 self.strike_aimed(node, reached);
             }

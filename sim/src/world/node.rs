@@ -153,7 +153,7 @@ impl Node {
     pub fn new(seed: u64, id: u32, scenario: &Scenario) -> Node {
         let who = Entity::Node(id);
         let mut platter = Platter::with(scenario.disk.of(id));
-        platter.capacity = scenario.pace.disk_bytes;
+        platter.capacity = scenario.disk_bytes_of(id).unwrap_or(scenario.pace.disk_bytes);
         Node {
             id,
             platter,

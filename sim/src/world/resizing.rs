@@ -29,7 +29,7 @@ fn is_marked(metadata: &Metadata, node: NodeId, key: &str) -> bool {
     metadata.configs(&Resource::broker(Some(node))).contains_key(key)
 }
 
-fn is_closed(metadata: &Metadata, node: NodeId) -> bool {
+pub(super) fn is_closed(metadata: &Metadata, node: NodeId) -> bool {
     ["cordoned.log.dirs", "broker.decommission"].iter().any(|key| is_marked(metadata, node, key))
 }
 
