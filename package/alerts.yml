@@ -100,6 +100,26 @@ groups:
           description: Check that the target nodes are up, and that the throttle exceeds the load.
           runbook_url: docs/runbook.md#reassignmentslow
 
+      - alert: SordiniBalanceBlocked
+        # Only the controller has the series, so an election must not restart the wait.
+        expr: max by (job, goal) (last_over_time(sordini_balance_blocked[3m])) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} cannot reach its goal {{ $labels.goal }} by itself"
+          description: "`sordini cluster balance explain` names the obstacle."
+          runbook_url: docs/runbook.md#balanceblocked-nodeunfit
+
+      - alert: SordiniNodeUnfit
+        expr: |
+          max by (job, peer, mark) (sordini_balance_node_marked{mark=~"slow|flapping|failing"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.peer }} is {{ $labels.mark }}"
+          description: "`sordini cluster balance` gives the symptom. Check its disk and its host."
+          runbook_url: docs/runbook.md#balanceblocked-nodeunfit
+
   - name: sordini-storage
     rules:
       - alert: SordiniDiskFilling

@@ -140,6 +140,8 @@ fn users_and_guests_see_and_do_only_what_they_may() {
         ("group?name=payroll", [200, 403, 403, 200]),
         ("group-history?name=payroll", [200, 403, 403, 200]),
         ("reassignments", [200, 403, 403, 200]),
+        ("balance", [200, 403, 403, 200]),
+        ("balance?without=9", [400, 403, 403, 400]),
         ("rates", [200, 403, 403, 200]),
         ("rates?topic=orders", [200, 403, 403, 200]),
         ("broker?node=1", [200, 403, 403, 200]),

@@ -8,6 +8,7 @@ mod acls;
 mod answers;
 mod audit;
 mod backup;
+mod balancing;
 mod bench;
 mod broker;
 mod certificates;

@@ -10,6 +10,7 @@ pub use crate::stages::Stages;
 use crate::stages::{CommitTimes, Sampler};
 use rustix::time::{ClockId, clock_gettime};
 use sordini_core::Shard;
+use sordini_core::base::balance::BalanceStatus;
 use sordini_core::base::store_status::StoreStatus;
 use sordini_core::counts::Times;
 use sordini_core::report::{ClientMetricsRow, Place, Row};
@@ -42,6 +43,8 @@ pub struct Report {
     requested: BTreeMap<[u8; 16], Arc<[String]>>,
     /// The node's view of the object store; only in a whole report.
     store: StoreStatus,
+    /// The balancer's status; only in a whole report of the controller.
+    balance: Option<BalanceStatus>,
     /// Latencies of journal commits since the start.
     pub syncs: Times,
     /// Where the time of Produce requests went.
@@ -96,6 +99,11 @@ impl Report {
     /// The node's view of the object store, without the corrupt records of its replicas.
     pub fn store_status(&self) -> &StoreStatus {
         &self.store
+    }
+
+    /// The balancer's status, if this node is the controller of a cluster that has one.
+    pub fn balance_status(&self) -> Option<&BalanceStatus> {
+        self.balance.as_ref()
     }
 
     /// All rows; the first is the broker.
@@ -323,6 +331,7 @@ impl<M: HasShard> Reporting<M> {
             let (pending, mut report, _) = self.open.take().expect("just seen");
             (report.syncs, report.events) = (self.syncs.clone(), self.events);
             if pending.whole {
+                report.balance = self.machine.shard().node().balance_status(now);
                 report.store = self.machine.shard().node().store_status(now.mono);
             }
             report.loop_busy = clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default();

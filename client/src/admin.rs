@@ -1,5 +1,6 @@
-//! Administration: topics, configs and groups.
+//! Administration: topics, configs, groups and balancing.
 
+pub mod balance;
 mod configs;
 pub mod groups;
 mod topics;

@@ -4,6 +4,7 @@
 //! `kafka_exporter`. Metrics that Kafka lacks begin with `sordini_`. The format is simple enough to
 //! write here.
 
+mod balance;
 mod clients;
 mod cluster;
 mod remote;
@@ -158,6 +159,9 @@ pub fn page(
     of_groups(&mut text, &groups.collect::<Vec<_>>(), &offsets.collect::<Vec<_>>());
     text.one("sordini_ready", "gauge", "1 while the broker is ready.", u8::from(is_ready));
     cluster::write(&mut text, broker, report);
+    if let Some(status) = report.balance_status() {
+        balance::write(&mut text, status);
+    }
     faults(&mut text, report, &partitions);
     levels(&mut text, broker);
     guards(&mut text, broker);

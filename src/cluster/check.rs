@@ -1,5 +1,6 @@
 //! `sordini cluster check`: whether a cluster is healthy, or whether a node can be stopped.
 
+mod marks;
 mod racks;
 mod rules;
 
@@ -18,7 +19,7 @@ use std::time::{Duration, Instant};
 /// For the help text.
 pub const EXAMPLES: &str = "\
 Examples:
-  sordini cluster check                          name what is down, under-replicated or lost
+  sordini cluster check                          name what is down, slow, under-replicated or lost
   sordini cluster check --wait 300               wait until a restarted node has caught up
   sordini cluster check --can-stop 2 --wait 300  wait until node 2 can be stopped safely
   sordini cluster check --can-stop rack:a        whether all nodes of rack a can be stopped";
@@ -95,7 +96,11 @@ fn check(args: &CheckArgs) -> Result<Issues> {
     let mut issues = match survey.controller {
         Some(_) => {
             let mut cluster = args.broker.connect()?;
-            judge(&cluster.with_retries(args.broker.timeout(), store::survey::take)?)
+            let mut issues = cluster.with_retries(args.broker.timeout(), marks::survey)?;
+            let stored = judge(&cluster.with_retries(args.broker.timeout(), store::survey::take)?);
+            issues.problems.extend(stored.problems);
+            issues.warnings.extend(stored.warnings);
+            issues
         }
         None => Issues::default(),
     };

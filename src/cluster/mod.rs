@@ -1,6 +1,8 @@
 //! `sordini cluster`: a cluster's status, and the commands that operate it.
 
+mod balance;
 mod check;
+mod demote;
 pub mod diagnostics;
 mod elect;
 pub mod features;
@@ -40,6 +42,12 @@ enum ClusterCommand {
     /// Spread replicas and preferred leaders evenly over the nodes and racks
     #[command(after_help = resize::REBALANCE_EXAMPLES)]
     Rebalance(resize::RebalanceArgs),
+    /// Show each node's load, and what the controller moves by itself and why; pause that
+    #[command(after_help = balance::EXAMPLES)]
+    Balance(balance::BalanceArgs),
+    /// Move all leaderships off a node, which keeps its replicas
+    #[command(after_help = demote::EXAMPLES)]
+    Demote(demote::DemoteArgs),
     /// Move all replicas off a node, and remove it from the cluster
     #[command(after_help = resize::DECOMMISSION_EXAMPLES)]
     Decommission(resize::DecommissionArgs),
@@ -60,6 +68,8 @@ pub fn run(args: &ClusterArgs) -> Result<()> {
         Some(ClusterCommand::Recover(args)) => recover::run(args),
         Some(ClusterCommand::Features(args)) => features::run(args),
         Some(ClusterCommand::Rebalance(args)) => resize::rebalance(args),
+        Some(ClusterCommand::Balance(args)) => balance::run(args),
+        Some(ClusterCommand::Demote(args)) => demote::run(args),
         Some(ClusterCommand::Decommission(args)) => resize::decommission(args),
         Some(ClusterCommand::Allow(args)) => resize::allow(args),
         Some(ClusterCommand::SkipProducerIds(args)) => producer_ids::run(args),

@@ -3,6 +3,7 @@
 //! A command shows its plan and hands it to the controller. It then only watches, so it may be
 //! interrupted.
 
+mod advice;
 mod plan;
 pub mod survey;
 mod watch;
@@ -58,6 +59,10 @@ pub struct MoveArgs {
 /// `sordini cluster rebalance`
 #[derive(Args, Debug)]
 pub struct RebalanceArgs {
+    /// What to even out, besides the moves that the controller plans itself [default: load if
+    /// balance.mode is full, otherwise count]
+    #[arg(long, value_name = "MEASURE")]
+    by: Option<advice::Measure>,
     #[command(flatten)]
     moves: MoveArgs,
     #[command(flatten)]
@@ -91,7 +96,7 @@ pub struct AllowArgs {
     broker: BrokerArg,
 }
 
-/// Evens out replicas and preferred leaders.
+/// Evens out replicas and preferred leaders, or the load.
 pub fn rebalance(args: &RebalanceArgs) -> Result<()> {
     let (mut cluster, timeout) = (args.broker.connect()?, args.broker.timeout());
     let survey = Survey::take(&mut cluster, timeout)?;
@@ -100,7 +105,7 @@ pub fn rebalance(args: &RebalanceArgs) -> Result<()> {
         let partitions = count(pinned as u64, "partition");
         eprintln!("left out: {partitions} without a leader, or already being reassigned");
     }
-    let moves = survey.plan(Scope::Rebalance);
+    let moves = advice::plan(&mut cluster, timeout, &survey, args.by)?;
     execute(&mut cluster, timeout, (&survey, &moves), &args.moves)
 }
 
@@ -357,6 +362,7 @@ fn host(text: &str) -> Result<String> {
 pub const REBALANCE_EXAMPLES: &str = "\
 Examples:
   sordini cluster rebalance --dry-run
+  sordini cluster rebalance --by load --dry-run            by traffic and disk fill
   sordini cluster rebalance --throttle 50M                 Ctrl-C only stops watching";
 
 /// For `--help`.

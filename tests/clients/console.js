@@ -116,6 +116,13 @@ async function cluster({ producer }) {
   await until(() => field("Copied to node 2").evaluate(isPartial), true);
   await sees("Waiting for node 3");
   await inspect("reassignments");
+  await link("Balancing").click();
+  await until(async () => (await cells("Load", 0)()).flat(), ["Node 1", "Node 2", "Node 3"]);
+  await until(async () => (await cells("Plan", 1)()).flat().slice(0, 2), ["running", "running"]);
+  await inspect("balancing");
+  await field("Added nodes").fill("1");
+  await click("Plan");
+  await until(async () => (await cells("Load", 0)()).length, 4);
 }
 
 async function brokers() {

@@ -153,6 +153,31 @@ tests:
         exp_samples:
           - {labels: '{alertname="SordiniReassignmentSlow"}', value: 1}
 
+  - name: a goal stays blocked through an election, and a node turns slow
+    interval: 1m
+    input_series:
+      - series: sordini_balance_blocked{job="s", instance="a", goal="replication"}
+        values: 3x15 stale
+      - series: sordini_balance_blocked{job="s", instance="b", goal="replication"}
+        values: _x17 3x30
+      - series: sordini_balance_node_marked{job="s", instance="b", peer="3", mark="demoted"}
+        values: _x17 1x30
+      - series: sordini_balance_node_marked{job="s", instance="b", peer="4", mark="slow"}
+        values: _x17 0x15 1x15
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 29m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 32m
+        exp_samples:
+          - {labels: '{alertname="SordiniBalanceBlocked"}', value: 1}
+      - expr: *firing
+        eval_time: 41m
+        exp_samples:
+          - {labels: '{alertname="SordiniBalanceBlocked"}', value: 1}
+          - {labels: '{alertname="SordiniNodeUnfit"}', value: 1}
+
   - name: a disk fills up
     interval: 1m
     input_series:

@@ -11,6 +11,7 @@ const FILES: &[(&str, &str)] = files![
     "page.css",
     "acls.js",
     "api.js",
+    "balancing.js",
     "broker.js",
     "chart.js",
     "cluster.js",

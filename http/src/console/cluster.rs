@@ -1,5 +1,6 @@
 //! The brokers of the cluster and the health of its partitions.
 
+use super::balance;
 use super::listing::{SortedQuery, long};
 use super::log_dirs::{self, Extra};
 use super::partitions::{self, Partition, Topic};
@@ -9,6 +10,7 @@ use crate::error::ApiError;
 use anyhow::Result;
 use serde_json::{Value, json};
 use sordini_client::check_code;
+use sordini_core::metadata::NodeId;
 use sordini_core::report::{BrokerRow, Condition};
 use sordini_wire::message::describe_cluster::{DescribeClusterBroker, DescribeClusterRequest};
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +44,8 @@ pub fn overview(
     let disks = survey.each("Disk figures", up.map(|(id, _)| (*id, ())).collect(), |link, ()| {
         log_dirs::describe(link, &[], Extra::Nothing)
     });
+    let responds = |(node, _): (NodeId, _)| disks.contains_key(&node.0);
+    let marks = own.cluster.controller.is_some_and(responds).then(|| balance::marks(survey));
     let rates = rates.latest(survey)?;
     let brokers = conditions.iter().map(|(id, condition)| {
         let (known, disk) = (registered.get(id), disks.get(id));
@@ -60,7 +64,7 @@ pub fn overview(
         };
         let address = known.filter(|one| !one.host.is_empty());
         json!({
-            "id": id, "state": state,
+            "id": id, "state": state, "marks": marks.as_ref().and_then(|marks| marks.get(id)),
             "address": address.map(|one| format!("{}:{}", one.host, one.port)),
             "rack": known.and_then(|one| one.rack.as_deref()),
             "leaders": count(&|one| one.leader == Some(*id)),

@@ -6,6 +6,7 @@
 //! | [`survey`] | Kafka calls to all nodes as the caller, with notes on what is missing |
 //! | [`partitions`], [`log_dirs`], [`position`], [`listing`], [`mod@format`] | what views share |
 //! | [`cluster`], [`broker`], [`reassignments`], [`rates`] | the views of the cluster |
+//! | [`balance`] | the nodes' load, and the controller's plan |
 //! | [`topics`], [`records`], [`groups`], [`transactions`], [`configs`], [`acls`] | the others |
 //! | [`writes`] | creating topics and producing |
 //! | [`admin`] | the changes that need `--http-admin`, and the views of users and quotas |
@@ -14,6 +15,7 @@
 mod acls;
 mod admin;
 mod assets;
+mod balance;
 mod broker;
 mod cluster;
 mod configs;
@@ -157,6 +159,7 @@ impl Console {
             "group" => groups::detail(survey, &request.parameters()?),
             "group-history" => self.history.of(survey, &request.parameters()?),
             "reassignments" => reassignments::list(survey, &request.parameters()?),
+            "balance" => balance::view(survey, &request.parameters()?),
             "acls" => acls::list(survey, &request.parameters()?),
             "users" => admin::users::list(survey, &request.parameters()?),
             "quotas" => admin::quotas::list(survey, &request.parameters()?),

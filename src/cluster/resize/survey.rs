@@ -137,12 +137,15 @@ impl Survey {
 
     pub fn plan(&self, scope: Scope) -> Vec<Move> {
         let layouts: Vec<Layout> = self.partitions.iter().map(|p| p.layout.clone()).collect();
-        let planned = |(at, to): (usize, _)| {
-            let Partition { topic, index, bytes, layout, .. } = &self.partitions[at];
-            let (topic, from) = (topic.clone(), layout.replicas.clone());
-            Move { topic, index: *index, from, to, bytes: *bytes }
-        };
-        planner::plan(&self.nodes, &layouts, scope).into_iter().map(planned).collect()
+        let planned = planner::plan(&self.nodes, &layouts, scope).into_iter();
+        planned.map(|(at, to)| self.move_of(at, to)).collect()
+    }
+
+    /// The move of the partition with this index to these replicas.
+    pub fn move_of(&self, at: usize, to: Vec<NodeId>) -> Move {
+        let Partition { topic, index, bytes, layout, .. } = &self.partitions[at];
+        let (topic, from) = (topic.clone(), layout.replicas.clone());
+        Move { topic, index: *index, from, to, bytes: *bytes }
     }
 }
 

@@ -1,6 +1,7 @@
 // Brokers, throughput, and the health of partitions.
 
 import { get } from "./api.js";
+import { markBadge } from "./balancing.js";
 import { el } from "./dom.js";
 import { UNKNOWN, bytes, count, plural } from "./format.js";
 import { RATE_COLUMNS, busiestSection, loadRates, ratesSection } from "./rates.js";
@@ -34,6 +35,7 @@ import {
  * @typedef {object} Broker
  * @property {number} id
  * @property {string} state
+ * @property {string[] | null} marks
  * @property {string | null} address
  * @property {string | null} rack
  * @property {number | null} leaders
@@ -155,8 +157,12 @@ function summary({ brokers: all, controller, topics, internal_topics, health }) 
  * @param {Broker} broker
  * @param {number | null} controller
  */
-export function brokerState({ id, state }, controller) {
-  return [badge(state, state === "up" ? "good" : "bad"), id === controller && badge("controller")];
+export function brokerState({ id, state, marks }, controller) {
+  return [
+    badge(state, state === "up" ? "good" : "bad"),
+    ...(marks ?? []).map(markBadge),
+    id === controller && badge("controller"),
+  ];
 }
 
 /** @param {{disk_free: Long | null, disk_bytes: Long | null}} disk */

@@ -2,6 +2,7 @@
 
 import { aclsView } from "./acls.js";
 import { get } from "./api.js";
+import { balancingView } from "./balancing.js";
 import { brokerView } from "./broker.js";
 import { clusterView } from "./cluster.js";
 import { el, fill, refill } from "./dom.js";
@@ -23,6 +24,7 @@ const VIEWS = new Map([
   ["groups", groupsView],
   ["transactions", transactionsView],
   ["reassignments", reassignmentsView],
+  ["balancing", balancingView],
   ["schemas", schemasView],
   ["acls", aclsView],
   ["users", usersView],

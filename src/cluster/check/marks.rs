@@ -1,0 +1,43 @@
+//! Judges what the balancer knows: nodes that are up but unfit, and goals that it cannot reach.
+
+use crate::cluster::balance::show;
+use crate::store::issues::{Issue, Issues};
+use anyhow::Result;
+use sordini_client::Cluster;
+use sordini_client::admin::balance::{self, BalanceStatus, Mark, Unsupported};
+
+/// Nothing is known of a cluster without a balancer.
+pub fn survey(cluster: &mut Cluster) -> Result<Issues> {
+    match balance::status(cluster) {
+        Ok(status) => Ok(judge(&status)),
+        Err(error) if error.is::<Unsupported>() => Ok(Issues::default()),
+        Err(error) => Err(error),
+    }
+}
+
+fn judge(status: &BalanceStatus) -> Issues {
+    let Issues { mut problems, mut warnings } = Issues::default();
+    for node in &status.nodes {
+        for mark in &node.marks {
+            let (all, kind) = match mark.mark {
+                Mark::Slow => (&mut problems, "node_slow"),
+                Mark::Flapping => (&mut problems, "node_flapping"),
+                Mark::Failing => (&mut problems, "node_failing"),
+                Mark::Demoted => (&mut warnings, "node_demoted"),
+                // Other rules report a node that is down, and a draining one has another mark.
+                _ => continue,
+            };
+            all.push(Issue::of_node(kind, node.node, &show::mark(mark)));
+        }
+    }
+    if status.is_paused {
+        let message = "balancing is paused, so no lost node is replaced; `sordini cluster balance \
+                       resume` ends that";
+        warnings.push(Issue::new("balance_paused", message.into()));
+    }
+    for one in status.blocked.iter().filter(|one| one.obstacle.needs_operator()) {
+        let message = format!("balancing is blocked: {}", show::obstacle(one));
+        warnings.push(Issue { node: one.node, ..Issue::new("balance_blocked", message) });
+    }
+    Issues { problems, warnings }
+}

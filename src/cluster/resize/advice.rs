@@ -1,0 +1,115 @@
+//! The plan of `rebalance`: the controller's own, and even counts where that leaves room.
+
+use super::survey::{Move, Survey};
+use crate::cluster::balance::{self as command, show};
+use crate::output::{count, visible};
+use anyhow::Result;
+use clap::ValueEnum;
+use sordini_client::Cluster;
+use sordini_client::admin::balance::{self, Goal, Mode, NodeLoad, Plan, Unsupported, WhatIf};
+use sordini_core::metadata::NodeId;
+use sordini_core::metadata::placement::planner::{self, Layout, Role, Scope};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// What a rebalance evens out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Measure {
+    /// Replicas and preferred leaders
+    Count,
+    /// Traffic and disk fill, as `cluster balance explain --all-goals` shows
+    Load,
+}
+
+/// The new replicas of partitions, by their index in the survey.
+type Targets = BTreeMap<usize, Vec<NodeId>>;
+
+/// The moves of a rebalance. A cluster without a balancer can only be counted.
+pub fn plan(
+    cluster: &mut Cluster,
+    timeout: Duration,
+    survey: &Survey,
+    by: Option<Measure>,
+) -> Result<Vec<Move>> {
+    let status = match cluster.with_retries(timeout, balance::status) {
+        Err(error) if error.is::<Unsupported>() && by != Some(Measure::Load) => {
+            return Ok(survey.plan(Scope::Rebalance));
+        }
+        status => status?,
+    };
+    let by = by.unwrap_or(if status.mode == Mode::Full { Measure::Load } else { Measure::Count });
+    let mut what_if = WhatIf::default();
+    what_if.all_goals = by == Measure::Load;
+    let plan = command::plan(cluster, timeout, &what_if)?;
+    let is_wanted = |goal: Goal| by == Measure::Load || goal < Goal::LeaderLoad;
+    for one in plan.blocked.iter().filter(|one| is_wanted(one.goal)) {
+        eprintln!("left out: {}", visible(&show::obstacle(one)));
+    }
+    if plan.omitted > 0 {
+        eprintln!("left out: {}; run the command again afterwards", count(plan.omitted, "move"));
+    }
+    let places = survey.partitions.iter().enumerate().filter(|(_, p)| !p.layout.is_pinned);
+    let places = BTreeMap::from_iter(places.map(|(at, p)| ((&*p.topic, p.index), at)));
+    let mut targets = Targets::new();
+    for one in plan.moves.iter().filter(|one| one.reason.goal().is_some_and(is_wanted)) {
+        let at = places.get(&(one.topic.as_str(), one.partition));
+        targets.extend(at.map(|at| (*at, one.to.iter().copied().map(NodeId).collect())));
+    }
+    if by == Measure::Count {
+        even_out(survey, &plan, status.disk_max_percent, &mut targets);
+    }
+    let moves = targets.into_iter().map(|(at, to)| survey.move_of(at, to));
+    Ok(moves.filter(|one| one.from != one.to).collect())
+}
+
+/// Adds the moves that even out counts, within the controller's rules for marks and disks.
+fn even_out(survey: &Survey, plan: &Plan, percent_max: u64, targets: &mut Targets) {
+    let mut loads = BTreeMap::from_iter(plan.before.iter().map(|load| (load.node, load.clone())));
+    let mut nodes = survey.nodes.clone();
+    for node in nodes.iter_mut().filter(|node| node.role == Role::Open) {
+        let mut marks = loads.get(&node.id.0).into_iter().flat_map(|load| &load.marks);
+        if marks.any(|mark| mark.is_in_effect) {
+            node.role = Role::Cordoned;
+        }
+    }
+    let mut layouts: Vec<Layout> = survey.partitions.iter().map(|p| p.layout.clone()).collect();
+    for (at, to) in targets.iter() {
+        (layouts[*at].replicas, layouts[*at].is_pinned) = (to.clone(), true);
+        reserve(&mut loads, &survey.move_of(*at, to.clone()));
+    }
+    let mut overfilling = 0;
+    for (at, to) in planner::plan(&nodes, &layouts, Scope::Rebalance) {
+        let one = survey.move_of(at, to);
+        let fits = |load| has_room(load, one.bytes, percent_max);
+        if !one.added().filter_map(|node| loads.get(&node.0)).all(fits) {
+            overfilling += 1;
+            continue;
+        }
+        reserve(&mut loads, &one);
+        targets.insert(at, one.to);
+    }
+    if overfilling > 0 {
+        eprintln!(
+            "left out: {} that would fill a disk above {percent_max} % (balance.disk.max.percent)",
+            count(overfilling, "move")
+        );
+    }
+}
+
+/// The space that a move frees does not count, since it may come last.
+fn reserve(loads: &mut BTreeMap<i32, NodeLoad>, one: &Move) {
+    for node in one.added() {
+        loads.entry(node.0).and_modify(|load| {
+            load.used_bytes += one.bytes;
+            load.stored_bytes += one.bytes;
+        });
+    }
+}
+
+/// Logs that take under 1 % of a disk are not what fills it.
+fn has_room(load: &NodeLoad, bytes: u64, percent_max: u64) -> bool {
+    !load.has_report
+        || load.disk_bytes == 0
+        || load.stored_bytes + bytes < load.disk_bytes / 100
+        || load.used_bytes + bytes <= load.disk_bytes / 100 * percent_max
+}

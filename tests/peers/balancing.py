@@ -1,0 +1,274 @@
+#!/usr/bin/env python3
+"""Five secured nodes look after themselves, with short timers and no operator.
+
+Under `sordini watch --check all`, skewed traffic must even out, a rolling restart must copy
+nothing, a node that is paused most of the time must lose its leaderships, and the cluster must
+survive the loss of two nodes, one after the other. Results are read from the partitions' leaders
+and replicas, and not from the balancer's reports. It needs openssl, and takes a few minutes.
+"""
+
+import argparse
+import contextlib
+import json
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+from launcher import Processes, reserve_address
+from soak.security import secured
+
+NODES = (1, 2, 3, 4, 5)
+TOPIC, PARTITIONS = "skewed", 20
+# The traffic of a hot partition, as a multiple of another's; and that other's, in bytes per second.
+HEAT, UNIT = 4, 10_000
+COOLDOWN = 6
+SETTINGS = [
+    "balance.mode=full",
+    "balance.interval.ms=500",
+    "balance.node.timeout.ms=15000",
+    f"balance.cooldown.ms={COOLDOWN * 1000}",
+    "balance.window.ms=10000",
+    "balance.min.rate=20000",
+    # The nodes share a file system, which others may have filled.
+    "balance.disk.max.percent=100",
+    "offsets.topic.num.partitions=3",
+    "transaction.state.log.num.partitions=3",
+    "journal.bytes=33554432",
+]
+# Seconds for any one condition.
+PATIENCE = 240
+
+
+class Cluster:
+    def __init__(self, directory: Path, program: str) -> None:
+        self.directory, self.program = directory, program
+        self.security = secured(directory / "tls")
+        self.listen = {node: reserve_address() for node in NODES}
+        self.peers = ",".join(f"{node}@{reserve_address()}" for node in NODES)
+        self.running = Processes(directory)
+        # A node that commands should not bootstrap from.
+        self.avoided: int | None = None
+
+    def start(self, node: int) -> None:
+        command = [self.program, "serve", "--node", str(node), "--peers", self.peers]
+        command += ["--listen", self.listen[node], "--data", str(self.directory / str(node))]
+        command += [f"--set={setting}" for setting in SETTINGS + self.security.broker]
+        self.running.launch(node, command)
+
+    def command(self, *words: str) -> list[str]:
+        brokers = ",".join(self.listen[node] for node in self.running if node != self.avoided)
+        return [self.program, *words, "--broker", brokers, *self.security.command]
+
+    def run(self, *words: str, check: bool = True) -> str:
+        command = self.command(*words)
+        done = subprocess.run(command, check=check, capture_output=True, text=True, timeout=600)
+        return done.stdout
+
+    def ask(self, *words: str) -> Any:
+        return json.loads(self.run(*words, "--json"))
+
+    def partitions(self) -> list[dict[str, Any]]:
+        return list(self.ask("topic", "describe", TOPIC)["partitions"])
+
+    def node(self, node: int) -> dict[str, Any]:
+        return next(one for one in self.ask("cluster")["nodes"] if one["id"] == node)
+
+    def await_health(self) -> None:
+        self.run("cluster", "check", "--wait", str(PATIENCE))
+
+    def until(self, what: str, is_met: Callable[[], bool], lasting: float = 0) -> None:
+        """Waits until a condition has held for so many seconds."""
+        began = since = time.monotonic()
+        while True:
+            self.running.check_alive()
+            if not is_met():
+                since = time.monotonic()
+            elif time.monotonic() - since >= lasting:
+                print(f"    {what} after {since - began:.0f} s", flush=True)
+                return
+            if since - began > PATIENCE:
+                plan = self.run("cluster", "balance", "explain", check=False)
+                raise RuntimeError(f"timed out waiting for: {what}\n{plan}")
+            time.sleep(1)
+
+
+@contextlib.contextmanager
+def repeating(action: Callable[[], None]) -> Iterator[None]:
+    """Repeats an action on another thread."""
+    is_over = threading.Event()
+
+    def repeat() -> None:
+        while not is_over.is_set():
+            action()
+
+    thread = threading.Thread(target=repeat, daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        is_over.set()
+        thread.join(PATIENCE)
+
+
+@contextlib.contextmanager
+def traffic(cluster: Cluster, weights: list[int]) -> Iterator[None]:
+    """Gives each partition its multiple of UNIT, in five rounds a second."""
+    records = [{"partition": p, "value": "x" * (UNIT * w // 5)} for p, w in enumerate(weights)]
+    lines = "".join(json.dumps(record) + "\n" for record in records)
+    command = cluster.command("produce", TOPIC, "--json", "--keep-partition", "--quiet")
+    with subprocess.Popen(command, stdin=subprocess.PIPE, text=True) as producer:
+
+        def send() -> None:
+            print(lines, end="", file=producer.stdin, flush=True)
+            time.sleep(0.2)
+
+        with repeating(send):
+            yield
+    if producer.returncode:
+        raise RuntimeError(f"the producer exited with {producer.returncode}")
+
+
+def deviation(cluster: Cluster, weights: list[int]) -> float:
+    """How far the traffic of any node is from the mean, as a share of it."""
+    load: Counter[int] = Counter()
+    for partition in cluster.partitions():
+        load[partition["leader"]] += weights[partition["partition"]]
+    mean = sum(weights) / len(NODES)
+    return max(abs(load[node] - mean) for node in NODES) / mean
+
+
+def even_out(cluster: Cluster, weights: list[int]) -> None:
+    print(f"skewed traffic, {deviation(cluster, weights):.0%} off the mean", flush=True)
+
+    def is_settled() -> bool:
+        status = cluster.ask("cluster", "balance")
+        is_deferred = any(one["obstacle"] in ("waiting", "budget") for one in status["blocked"])
+        is_idle = status["running"] + status["planned"] == 0 and not is_deferred
+        return is_idle and deviation(cluster, weights) <= 0.2
+
+    cluster.until("it has settled", is_settled, lasting=2 * COOLDOWN)
+    print(f"    {deviation(cluster, weights):.0%} off the mean", flush=True)
+
+
+def copies(cluster: Cluster) -> list[Any]:
+    moves = (event["move"] for event in cluster.ask("cluster", "balance", "history"))
+    return [move for move in moves if move and set(move["to"]) - set(move["from"])]
+
+
+def restart_in_turn(cluster: Cluster) -> None:
+    print("a rolling restart", flush=True)
+
+    def state() -> tuple[list[set[int]], list[Any]]:
+        return [set(one["replicas"]) for one in cluster.partitions()], copies(cluster)
+
+    before = state()
+    for node in NODES:
+        cluster.run("cluster", "check", "--can-stop", str(node), "--wait", str(PATIENCE))
+        cluster.running.stop(node, timeout=PATIENCE)
+        cluster.start(node)
+        cluster.await_health()
+    time.sleep(3 * COOLDOWN)
+    if (after := state()) != before:
+        raise RuntimeError(f"the restart has copied replicas: {after[1][len(before[1]) :]}")
+    print("    nothing was copied", flush=True)
+
+
+def starve(cluster: Cluster) -> None:
+    node = max(NODES, key=lambda node: int(cluster.node(node)["leads"]))
+    print(f"node {node}, which leads {cluster.node(node)['leads']}, runs 3 % of the time")
+    process, cluster.avoided = cluster.running[node], node
+
+    def pause() -> None:
+        # Too short for an election.
+        process.send_signal(signal.SIGSTOP)
+        time.sleep(0.3)
+        process.send_signal(signal.SIGCONT)
+        time.sleep(0.01)
+
+    with repeating(pause):
+        cluster.until("it leads nothing", lambda: cluster.node(node)["leads"] == 0, lasting=3)
+        found = json.loads(cluster.run("cluster", "check", "--json", check=False))
+        kinds = {one["kind"] for one in found["problems"] if one.get("node") == node}
+        if not kinds & {"node_slow", "node_flapping"}:
+            raise RuntimeError(f"the check does not name node {node}: {found}")
+    cluster.avoided = None
+    cluster.await_health()
+    cluster.until("it leads again", lambda: cluster.node(node)["leads"] > 0)
+
+
+def lose_the_controller(cluster: Cluster) -> None:
+    node = cluster.ask("cluster")["controller"]
+    print(f"node {node}, the controller, is lost with its disk", flush=True)
+    cluster.running.kill(node)
+    shutil.rmtree(cluster.directory / str(node))
+
+    def is_replaced() -> bool:
+        status = cluster.ask("cluster")
+        lost = [one for one in status["nodes"] if one["id"] not in cluster.running]
+        is_needed = any(one["replicas"] or one["metadata"] == "voter" for one in lost)
+        return status["quorum"] and not is_needed and not any(status["partitions"].values())
+
+    cluster.until("all is replicated, with a controller", is_replaced, lasting=2)
+
+
+def trial(cluster: Cluster) -> None:
+    for node in NODES:
+        cluster.start(node)
+    cluster.await_health()
+    cluster.run("topic", "create", TOPIC, f"--partitions={PARTITIONS}", "--replicas=3")
+    command = cluster.command("watch", "--check=all", "--replicas=3", "--rate=10")
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as watch:
+        try:
+            cluster.await_health()
+            weights = [HEAT if one["leader"] == 1 else 1 for one in cluster.partitions()]
+            with traffic(cluster, weights):
+                even_out(cluster, weights)
+                restart_in_turn(cluster)
+            starve(cluster)
+            lose_the_controller(cluster)
+            lose_the_controller(cluster)
+        finally:
+            watch.send_signal(signal.SIGINT)
+            print(watch.communicate(timeout=PATIENCE)[0], end="", flush=True)
+    if watch.returncode:
+        raise RuntimeError(f"sordini watch exited with {watch.returncode}")
+    if any(len(one["replicas"]) != 3 for one in cluster.partitions()):
+        raise RuntimeError(f"a partition lacks replicas: {cluster.partitions()}")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--program", required=True, help="the sordini binary")
+    parser.add_argument("--dir", type=Path, help="parent of the run's directory")
+    args = parser.parse_args()
+    if not shutil.which(args.program):
+        parser.error(f"--program {args.program} is not an executable file")
+    directory = Path(tempfile.mkdtemp(prefix="balancing-", dir=args.dir)).resolve()
+    print(f"data and logs in {directory}", flush=True)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    cluster = Cluster(directory, args.program)
+    try:
+        trial(cluster)
+    except subprocess.CalledProcessError as error:
+        print(f"FAILED: {' '.join(error.cmd)}: {error.stdout}{error.stderr}")
+        return 1
+    except (RuntimeError, subprocess.TimeoutExpired) as error:
+        print(f"FAILED: {error}")
+        return 1
+    finally:
+        cluster.running.kill(*cluster.running)
+    print("passed")
+    shutil.rmtree(directory)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
