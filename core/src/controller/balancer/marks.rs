@@ -208,7 +208,13 @@ impl View<'_> {
             (marks.since_ms, marks.until_ms) = (wall, wall + (marks.until_ms - marks.since_ms));
         }
         // Without a report, the absence of symptoms proves nothing.
-        if verdict.symptom.is_none() && self.balancer.term.reports.disk(node).is_some() {
+        let report = self.balancer.term.reports.of(node).filter(|report| report.disk().is_some());
+        if verdict.symptom.is_none() && report.is_some_and(|report| report.syncs.is_high) {
+            // Nor does it on a drained node, which syncs nothing. It has to sync this extension.
+            if wall >= marks.until_ms {
+                marks.until_ms = wall.saturating_add(config.cooldown_ms as i64);
+            }
+        } else if verdict.symptom.is_none() && report.is_some() {
             marks.is_draining = false;
             if wall >= marks.until_ms {
                 (marks.trouble, marks.until_ms) = (None, wall);
@@ -273,6 +279,9 @@ impl View<'_> {
             }
             _ if old.unreachable_since_ms.is_none() && new.unreachable_since_ms.is_some() => {
                 (format!("has been unreachable for {down}"), false)
+            }
+            Some(_) if new.until_ms > old.until_ms => {
+                ("stays marked, since its last syncs were slow".into(), false)
             }
             _ => ("has its marks adjusted to a changed config or clock".into(), false),
         }

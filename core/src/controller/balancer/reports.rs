@@ -44,6 +44,8 @@ pub(super) struct Latency {
     excessive_since: Option<Mono>,
     /// Whether that has lasted long enough for a mark.
     pub is_lasting: bool,
+    /// Whether the latest value is too high, however old it is.
+    pub is_high: bool,
 }
 
 impl Latency {
@@ -62,7 +64,8 @@ impl Latency {
         let usual = all.get(middle + usize::from(all[middle] >= value)).filter(|_| all.len() > 1);
         self.usual = usual.copied().unwrap_or(value);
         let stands_out = mutant!(V07, value > SLOW_FACTOR * self.usual, true);
-        let is_excessive = value > limit && stands_out && is_fresh(at);
+        self.is_high = value > limit && stands_out;
+        let is_excessive = self.is_high && is_fresh(at);
         self.excessive_since = is_excessive.then_some(self.excessive_since.unwrap_or(at));
         self.is_lasting =
             self.excessive_since.is_some_and(|since| at.ms_since(since) >= lasting_ms);
