@@ -24,6 +24,8 @@ pub struct Cuts {
     pub(super) named: BTreeSet<String>,
     /// For each recent cut, what was committed when it was kept. Later ones must have that.
     pub(super) promises: BTreeMap<CutId, Arc<Promise>>,
+    /// What `named` follows from: the kept cuts, the number of topics, and the next log.
+    basis: (Vec<CutId>, usize, LogId),
 }
 
 impl std::fmt::Debug for Cuts {
@@ -78,6 +80,12 @@ impl World {
     pub(super) fn check_cuts(&mut self, node: u32) -> Result<(), Failure> {
         let metadata = self.nodes[node as usize].shard.node().metadata();
         let (kept, mut named) = (&metadata.kept_cuts().cuts, BTreeSet::new());
+        let ids: Vec<CutId> = kept.iter().map(|header| header.id).collect();
+        let basis = (ids, metadata.topic_count(), metadata.log_next());
+        if basis == self.store.cuts.basis {
+            return Ok(()); // `check_deletion` guards the named objects meanwhile
+        }
+        self.store.cuts.basis = basis;
         for header @ CutHeader { id, .. } in kept {
             let lacks = |key: &str| Failure::new(TIERS, format!("the kept {id:?} lacks {key}"));
             if !self.store.cuts.all.contains_key(id) {

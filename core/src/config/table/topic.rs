@@ -36,7 +36,7 @@ pub const TOPIC: &[Row] = &[
         "No effect: the broker's lz4 encoder has a single level.").irrelevant(),
     row("compression.type", String, "producer", OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), &[("compression.type", 1)], "zstd",
         "Codec of stored batches. `producer` stores them as received; any other value makes the broker recompress batches that differ."),
-    row("compression.zstd.level", Int, "3", Range(-131_072, 22), &[("compression.zstd.level", 1)], "22",
+    row("compression.zstd.level", Int, "3", Range(-131_072, 22), &[("compression.zstd.level", 1)], "10",
         "zstd level for batches that the broker compresses."),
     row("delete.retention.ms", Long, "86400000", Min(0), &[("log.cleaner.delete.retention.ms", 1)], "0",
         "Time in ms for which a tombstone is kept after compaction. A consumer must read the whole log within this time to see every deletion."),
