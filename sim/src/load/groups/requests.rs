@@ -1,7 +1,7 @@
 //! The requests of a classic group's member.
 
 use super::{Act, Member, Stage, name};
-use crate::heap::{MS, Nanos};
+use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::Part;
 use crate::ledger::groups::MIXED;
 use crate::load::transactional::{PATIENCE, patient};
@@ -16,6 +16,9 @@ use sordini_wire::message::offset_commit::{
 use sordini_wire::message::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic};
 use sordini_wire::message::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 use sordini_wire::primitive::Str;
+
+/// After so long a join is repeated, since a power loss ends its connection silently.
+const PATIENCE_MAX: Nanos = 60 * SECOND;
 
 impl Member {
     pub(super) fn ask_coordinator(&self, ctx: &mut ClientContext<'_>) -> Ask {
@@ -63,7 +66,7 @@ impl Member {
         let own = 4 * (self.session_ms + self.rebalance_ms) as u64 * MS;
         let slowest = ctx.ledger.groups.slowest.entry(self.group).or_default();
         *slowest = own.max(*slowest);
-        own
+        own.min(PATIENCE_MAX)
     }
 
     pub(super) fn ask_sync(&self, ctx: &mut ClientContext<'_>) -> Ask {
