@@ -359,6 +359,20 @@ fn sim_list_shows_parameters_with_their_defaults() {
 }
 
 #[test]
+fn sim_prints_the_same_costs_for_the_same_seed() {
+    let scenario = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/mutants/Q11.toml");
+    let costs = |command| {
+        let out = text(&sordini(["sim", command, scenario, "--seed", "0", "--cost"], "").stdout);
+        let ledger = out.lines().skip_while(|line| !line.starts_with("COUNT"));
+        ledger.take_while(|line| !line.starts_with("1 runs")).collect::<Vec<_>>().join("\n")
+    };
+    let ledger = costs("run");
+    assert!(ledger.contains("bytes written per byte accepted"), "{ledger}");
+    assert!(ledger.contains("% (seed 0)"), "{ledger}");
+    assert_eq!(ledger, costs("replay"));
+}
+
+#[test]
 fn sim_warns_of_several_nodes_that_are_no_cluster() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("three.toml");

@@ -28,8 +28,12 @@ const BY_CHECK: &[(&str, &str)] = &[
     ("B25", "never_fatal"),
     ("B26", "legal_answers"),
     ("B31", "nothing_hidden"),
+    ("D01", "replays_advance"),
+    ("D02", "costs_bounded"),
     ("G14", "groups_converge"),
     ("G18", "groups_converge"),
+    ("Q10", "costs_bounded"),
+    ("Q11", "costs_bounded"),
     ("S01", "acked_durability"),
     ("S07", "nothing_faulty"),
 ];

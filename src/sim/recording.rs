@@ -143,6 +143,7 @@ pub fn run(args: &ReplayArgs) -> Result<Verdict> {
         (args.scenario, "--scenario"),
         (args.hashes, "--hashes"),
         (args.marks, "--marks"),
+        (args.cost, "--cost"),
     ] {
         let file = args.file.display();
         ensure!(

@@ -47,7 +47,7 @@ const KIB: u64 = 1024;
 
 bounds! {
     LoneRereads "disk reads for one client",
-    Rule::Always("bytes of a log that were read and not sent: its size for each node, and twice more"),
+    Rule::Always("bytes of a log that were read and not sent: its size x (nodes + 2)"),
     "a reader keeps what it has read ahead until its turn, so a backlog is read about once";
 
     Rereads "disk reads for many clients",
@@ -55,7 +55,9 @@ bounds! {
     "a reset or a new share session discards what was read ahead";
 
     StoreReads "reads from the store",
-    Rule::Total(StoreRead, &[(4, Delivered), (4, Uploaded), (4 * KIB, Requests), (64 * KIB, NodeSeconds)]),
+    Rule::Total(StoreRead, &[
+        (4, Delivered), (4, Uploaded), (4 * KIB, Requests), (64 * KIB, NodeSeconds),
+    ]),
     "a read takes whole blocks, merges read what was uploaded, and the scrubber takes 32 KiB/s";
 
     Appends "appends",
@@ -63,7 +65,10 @@ bounds! {
     "a short request can cause a coordinator's record, markers or dead letters, but only once";
 
     Writes "disk writes",
-    Rule::Total(DiskWritten, &[(8, NodeAppended), (4, Replicated), (32 * KIB, NodeRequests), (32 * KIB, NodeUpsets), (256 * KIB, NodeSeconds)]),
+    Rule::Total(DiskWritten, &[
+        (8, NodeAppended), (4, Replicated), (32 * KIB, NodeRequests), (32 * KIB, NodeUpsets),
+        (256 * KIB, NodeSeconds),
+    ]),
     "a replica writes its journal, segments and checkpoints, and each sync takes a whole block";
 
     Cleanings "compaction",
@@ -83,7 +88,10 @@ bounds! {
     "each link has heartbeats every 100 ms and rare reports, and a recovery point asks each node";
 
     Wakeups "idle turns",
-    Rule::Total(IdleTurns, &[(3, IdleMessages), (3, IdleStoreRequests), (3, IdleDiskOperations), (4, IdleSlices), (40, IdleNodeSeconds)]),
+    Rule::Total(IdleTurns, &[
+        (3, IdleMessages), (3, IdleStoreRequests), (3, IdleDiskOperations), (4, IdleSlices),
+        (40, IdleNodeSeconds),
+    ]),
     "a node wakes for input, for its 100 ms tick, and for the slices of configured passes";
 
     IdleDisk "idle disk operations",

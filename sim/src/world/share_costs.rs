@@ -1,5 +1,5 @@
-//! What share groups cost, with a new group in a fork of the healed world: small polls of a backlog,
-//! whose reads the cost ledger bounds, and the partitions that members keep.
+//! What share groups cost, with a new group in a fork of the healed world: small polls of a
+//! backlog, whose reads the cost ledger bounds, and the partitions that members keep.
 
 use super::World;
 use super::audit::{CLOSED, PATIENCE};

@@ -1,5 +1,5 @@
 //! Work while idle. Without clients, appends and uploads must end, also while a node is down. What
-//! goes on for ever, such as heartbeats and scrubbing, is counted over the last seconds of the rest.
+//! goes on for ever, such as heartbeats and scrubbing, is counted at the end of the rest.
 
 use crate::chance::{Chance, Entity, Purpose};
 use crate::check::COSTS;

@@ -1,4 +1,4 @@
-//! The chunks that the committed manifests list. A commit changes few, and only those are looked up.
+//! The chunks that the committed manifests list. Only those that a commit changes are looked up.
 
 use crate::check::TIERS;
 use crate::failure::Failure;
