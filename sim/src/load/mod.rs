@@ -97,7 +97,7 @@ pub trait Load: fmt::Debug + Send + Sync {
     ) -> Result<Outcome, Failure>;
     /// The connection is gone, and with it every answer that was still to come.
     fn lost(&mut self, ctx: &mut ClientContext<'_>);
-    /// Whether it keeps its connections after a retriable error, and judges the responses behind it.
+    /// Whether it keeps its connections after a retriable error, and reads the responses behind it.
     fn keeps_connections(&self) -> bool {
         false
     }
