@@ -30,7 +30,10 @@ fn starts(ledger: &Ledger, census: &Census, looks: &mut Looks) -> Result<(), Str
     for (name @ (topic, partition), log) in &census.logs {
         let known = ledger.transactions.logs.get(name);
         let allowed = known.map_or(0, |known| known.trimmed_to).max(ledger.first_offset);
-        let expires = ledger.expiring.get(topic).is_some_and(|ms| *ms >= 0);
+        let table = ledger.table_deletions.get(topic);
+        let allowed = allowed.max(table.map_or(0, |table| table.requested));
+        let expires = ledger.expiring.get(topic).is_some_and(|ms| *ms >= 0)
+            || table.is_some_and(|table| table.has_size_limit);
         if !looks.excuses(expires) && log.start > allowed {
             return Err(format!("{topic}-{partition} starts at {}, beyond {allowed}", log.start));
         }

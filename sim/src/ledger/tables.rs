@@ -33,6 +33,8 @@ pub struct Deletions {
     pub start: i64,
     /// The highest that DeleteRecords has asked for.
     pub requested: i64,
+    /// Whether the topic has `retention.bytes`.
+    pub has_size_limit: bool,
     /// By client and number: the offset of each acknowledged value, and when it was sent.
     pub values: BTreeMap<(u32, u32), (i64, Nanos)>,
 }

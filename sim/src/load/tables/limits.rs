@@ -60,6 +60,7 @@ impl Limits {
     ) {
         let [ms, bytes] = [self.ms, self.bytes].map(|limit| limit.map_or(-1, |n| n as i64));
         ctx.ledger.expiring.insert(topic.to_owned(), ms);
+        deletions(ctx, topic).has_size_limit = self.bytes.is_some();
         configs.retain(|config| &*config.name != "cleanup.policy");
         let own = [
             ("cleanup.policy", "compact,delete".to_owned()),
