@@ -28,6 +28,8 @@ const GRACE_MS: u64 = 5000;
 const SLOW_FACTOR: u64 = 5;
 /// A process that is held up for less of its time is not slow.
 const PAUSED_PERCENT: u64 = 25;
+/// One that is held up for so much more than its peers is, even if their machines are busy too.
+const PAUSED_LEAD_PERCENT: u64 = 40;
 /// Syncs must be slow for so many intervals, and an idle node's last ones count for as many.
 const SLOW_INTERVALS: u64 = 12;
 /// Pauses must last for so many.
@@ -57,14 +59,21 @@ impl Latency {
         self.excessive_since.is_some()
     }
 
-    /// `all` has the sorted values of all nodes, this one's included.
-    fn judge(&mut self, all: &[u64], limit: u64, lasting_ms: u64, is_fresh: impl Fn(Mono) -> bool) {
+    /// `all` has the sorted values of all nodes, this one's included. A value above `limit` is
+    /// excessive if it is a multiple of the peers', or exceeds theirs by `lead`.
+    fn judge(
+        &mut self,
+        all: &[u64],
+        (limit, lead): (u64, u64),
+        lasting_ms: u64,
+        is_fresh: impl Fn(Mono) -> bool,
+    ) {
         let Some((value, at)) = self.latest else { return };
         let middle = all.len().saturating_sub(2) / 2;
         let usual = all.get(middle + usize::from(all[middle] >= value)).filter(|_| all.len() > 1);
         self.usual = usual.copied().unwrap_or(value);
-        let stands_out = mutant!(V07, value > SLOW_FACTOR * self.usual, true);
-        self.is_high = value > limit && stands_out;
+        let stands_out = value > (SLOW_FACTOR * self.usual).min(self.usual.saturating_add(lead));
+        self.is_high = value > limit && mutant!(V07, stands_out, true);
         let is_excessive = self.is_high && is_fresh(at);
         self.excessive_since = is_excessive.then_some(self.excessive_since.unwrap_or(at));
         self.is_lasting =
@@ -175,8 +184,8 @@ impl Reports {
             [SLOW_INTERVALS, PAUSED_INTERVALS].map(|n| n * config.interval_ms);
         let is_fresh = |at| now.ms_since(at) <= slow_ms;
         for known in self.nodes.values_mut() {
-            known.syncs.judge(&syncs, 1000 * config.slow_sync_ms, slow_ms, is_fresh);
-            known.pauses.judge(&pauses, PAUSED_PERCENT, paused_ms, is_fresh);
+            known.syncs.judge(&syncs, (1000 * config.slow_sync_ms, u64::MAX), slow_ms, is_fresh);
+            known.pauses.judge(&pauses, (PAUSED_PERCENT, PAUSED_LEAD_PERCENT), paused_ms, is_fresh);
         }
     }
 

@@ -16,6 +16,8 @@ use std::sync::Arc;
 
 /// What describing a topic or a partition costs, in the planner's units.
 const COLLECT_WORK: isize = 8;
+/// A report may take so long and still count for balancing, ms.
+const REPORT_DELAY_MS: u64 = 500;
 
 /// See the module.
 #[derive(Clone, Debug)]
@@ -86,7 +88,9 @@ impl View<'_> {
     /// part in balancing, so it may lag.
     fn is_calm(&self, node: &Node) -> bool {
         let (term, now, ms) = (&self.balancer.term, self.now.mono, self.config.cooldown_ms);
-        let report = term.reports.of(node.id).filter(|report| report.disk().is_some());
+        // Rates of different times cannot be compared.
+        let is_recent = |at| now.ms_since(at) <= 2 * self.config.interval_ms + REPORT_DELAY_MS;
+        let report = term.reports.of(node.id).filter(|r| r.disk().is_some() && is_recent(r.at));
         node.state == State::Lost
             || node.is_up && node.is_unfit
             || node.is_steady
