@@ -118,7 +118,7 @@ impl Session {
     }
 }
 
-fn has_records(data: &PartitionData) -> bool {
+pub(in crate::world) fn has_records(data: &PartitionData) -> bool {
     data.records.as_ref().is_some_and(|records| records.contiguous().is_none_or(|b| !b.is_empty()))
 }
 

@@ -13,7 +13,8 @@
 //! | `queues` | a share group in a partition | the wire and the ledger |
 //! | `logs` | partitions, followers, markers, cleaners, uploads, recovery points | the replicas |
 //!
-//! A client that thinks or pauses is not charged, so workloads declare nothing.
+//! A client that thinks or pauses is not charged, so workloads declare nothing. Backups run on
+//! a fork, and have their own observer (`backup/stall.rs`).
 
 mod clients;
 mod consumers;
@@ -28,6 +29,7 @@ use crate::check::ADVANCES;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::link::Piece;
+pub(super) use consumers::has_records;
 use delays::{Allowance, Delays};
 use sordini_btree::BTreeMap;
 use sordini_core::seam::{CloseReason, ConnId};
@@ -166,7 +168,8 @@ impl World {
     /// Turns the check on or off. It is off in a new world, and for unrelated brokers.
     pub fn watch_advances(&mut self, is_on: bool) {
         let is_on = is_on && (self.scenario.cluster || self.nodes.len() == 1);
-        self.advances = Advances { is_on, looked_at: self.now, ..Advances::default() };
+        let groups = std::mem::take(&mut self.advances.groups);
+        self.advances = Advances { is_on, looked_at: self.now, groups, ..Advances::default() };
     }
 
     /// Before each event.

@@ -2,6 +2,7 @@
 //! while a tool waits, sends a request or reads a running broker's directory.
 
 use super::disk::{Files, read_at};
+use super::stall::Stall;
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
@@ -68,6 +69,7 @@ pub struct Machine<'a> {
     /// The requests to the store that have failed in a row.
     store_failures: Cell<u32>,
     deadline: Cell<Nanos>,
+    stall: Stall,
     /// When the tool began, and the controller's epoch then.
     begun: Cell<(Nanos, Option<u32>)>,
     ignores_holds: bool,
@@ -96,6 +98,7 @@ impl<'a> Machine<'a> {
             ahead_ms,
             store_failures,
             deadline,
+            stall: Stall::default(),
             begun,
             ignores_holds,
         }
@@ -142,6 +145,7 @@ impl<'a> Machine<'a> {
 
     /// A tool is started.
     pub fn start_clock(&self) {
+        self.stall.end();
         let world = self.world.borrow();
         self.deadline.set(world.now + PATIENCE + TRIPS_MAX * world.scenario.pace.net);
         self.begun.set((world.now, world.replicas.newest_epoch(LogId::METADATA)));
@@ -271,7 +275,11 @@ impl Host for Machine<'_> {
     fn sleep(&self, time: Duration) {
         match self.detached.get() {
             Some(_) => self.pass_detached(time.as_nanos() as Nanos),
-            None => self.pass(time.as_nanos() as Nanos),
+            None => {
+                let charged = self.stall.charge(&self.world.borrow(), time.as_nanos() as Nanos);
+                charged.unwrap_or_else(|failure| self.fail(failure));
+                self.pass(time.as_nanos() as Nanos);
+            }
         }
     }
 
@@ -295,6 +303,7 @@ impl Host for Machine<'_> {
     }
 
     fn store(&self, request: StoreRequest) -> StoreResult {
+        self.stall.end();
         if self.files.stat(Path::new("/")).is_err() {
             return error(StoreErrorKind::Unknown, "the tool was killed");
         }
@@ -364,7 +373,12 @@ impl Disk for Machine<'_> {
 
     fn open(&self, path: &Path, mode: Mode) -> io::Result<Box<dyn File + '_>> {
         match self.live(path) {
-            None => self.files.open(path, mode),
+            None => {
+                if mode != Mode::Read {
+                    self.stall.end();
+                }
+                self.files.open(path, mode)
+            }
             Some(CHECKPOINT_REQUEST) => {
                 self.world.borrow_mut().want_checkpoint(0);
                 Ok(Box::new(Live(Vec::new())))
@@ -478,6 +492,8 @@ impl Connection for Client<'_, '_> {
         if self.machine.ignores(request) {
             return Ok(FetchResponse::default());
         }
-        self.machine.call(self.node, request, 17)
+        let response = self.machine.call(self.node, request, 17)?;
+        self.machine.stall.note_fetch(request, &response);
+        Ok(response)
     }
 }

@@ -10,6 +10,7 @@ mod bucket;
 mod disk;
 mod host;
 mod sources;
+mod stall;
 mod takeover;
 
 use super::audit::PATIENCE;
@@ -209,7 +210,7 @@ impl Trial<'_> {
         self.world(|world| {
             world.clients.iter_mut().for_each(|client| client.making = false);
             let within = world.scenario.checks.converged_within;
-            world.run_until(within, "converged", "convergence", World::is_converged)?;
+            world.converge(within)?;
             world.lively = false;
             world.run_until(PATIENCE, "liveness", "the catch-up of all replicas", World::is_level)
         })
