@@ -668,6 +668,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "any guard that takes an empty listing for an empty store",
     },
     Mutant {
+        id: "P01",
+        change: "a lookup by time never loads the footer of a chunk whose run is cached",
+        known_from: "Sordini's tiered storage, 10 s after a consumer has stopped",
+    },
+    Mutant {
         id: "Q01",
         change: "an acknowledgement is answered before its commit",
         known_from: "any response sent from memory",

@@ -14,6 +14,7 @@ use crate::metadata::{Metadata, PartitionId};
 use crate::partition::aborted::Aborted;
 use crate::replicas::partitions::Partitions;
 use sordini_log::{LogId, Mono, Offset};
+use sordini_mutant::mutant;
 use std::collections::VecDeque;
 
 /// The most bytes that one request reads, unless they are a single block.
@@ -133,7 +134,10 @@ impl Loader<'_> {
         if chunk.is_gap() {
             return Ok(Found::Run { next: end, bytes: 0, is_loading: false });
         }
-        if let Some((part, entry)) = self.cache.find(id, chunk.name, from, self.now) {
+        // A lookup needs the footer, which may have expired while a stream still holds a run.
+        if mutant!(P01, bytes > 0, true)
+            && let Some((part, entry)) = self.cache.find(id, chunk.name, from, self.now)
+        {
             let is_loading = matches!(entry.state, State::Loading(_));
             return Ok(match (&entry.state, part.next) {
                 (State::Failed, _) | (_, None) => Found::End,
