@@ -38,7 +38,7 @@ impl Session {
         self.0.keys().copied()
     }
 
-    /// Returns whether a verdict may be due. A slow consumer's next fetch is far away.
+    /// Returns whether to look now. A slow consumer's next fetch is far away.
     pub fn on_exchange(&mut self, world: &World, exchange: &Exchange<'_>) -> bool {
         let Some((request, response)) = exchange.bodies::<FetchRequest, FetchResponse>() else {
             return false;
@@ -111,6 +111,8 @@ impl Session {
             // A response that omits the partition may be older than the records.
             if std::mem::replace(&mut position.is_behind, true) || results.contains_key(log) {
                 position.misses.add(world.now);
+                // The first miss counts only if no look spans both it and an earlier cause.
+                is_due |= position.misses.0[1].is_none();
                 is_due |= position.misses.0[0].is_some_and(|first| first + RECOVERY < world.now);
             }
         }

@@ -24,6 +24,7 @@ use sordini_wire::message::share_group_heartbeat::{
 use sordini_wire::message::streams_group_heartbeat::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, TaskIds,
 };
+use sordini_wire::message::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use sordini_wire::primitive::{Str, Uuid};
 
 /// How long a member may stay behind. No timer is involved: its next heartbeat moves it on.
@@ -82,6 +83,9 @@ struct Group {
     /// The classic members, with their successful heartbeats since they last joined.
     classic: BTreeMap<Str, Tries>,
     has_had_classic: bool,
+    /// When a classic member last left since the last stored generation. As in Kafka, a failover
+    /// brings it back until its session ends.
+    left_at: Option<Nanos>,
     changes: u64,
 }
 
@@ -247,10 +251,14 @@ impl Groups {
                 0 => beats.add(now),
                 _ => *beats = Tries::default(),
             }
+        } else if let Some((q, r)) = exchange.bodies::<SyncGroupRequest, SyncGroupResponse>() {
+            let left_at = &mut self.all.entry(q.group_id).or_default().left_at;
+            left_at.take_if(|at| r.error_code == 0 && *at < exchange.request.at);
         } else if let Some((q, r)) = exchange.bodies::<LeaveGroupRequest, LeaveGroupResponse>()
             && r.error_code == 0
         {
             let group = self.all.entry(q.group_id).or_default();
+            group.left_at = Some(now);
             group.classic.remove(&q.member_id);
             for left in r.members.iter().filter(|member| member.error_code == 0) {
                 let instance = left.group_instance_id.as_ref().filter(|id| !id.is_empty());
@@ -298,7 +306,8 @@ impl Groups {
                 let absent = group.classic.iter().filter(|(id, _)| !joined.contains(*id));
                 let beats = absent.map(|(_, beats)| *beats).fold(Tries::always(now), Tries::least);
                 let wait = delay("group.initial.rebalance.delay.ms");
-                let allowance = allowance().map(|own| own.plus(wait));
+                let is_back = group.left_at.is_some_and(|at| at <= world.ledger.causes.failover_at);
+                let allowance = allowance().filter(|_| !is_back).map(|own| own.plus(wait));
                 survey.note(Party::Rebalance(name.clone()), group.changes, allowance, beats);
             }
         }
