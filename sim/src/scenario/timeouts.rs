@@ -33,8 +33,9 @@ const DEFAULTS: &[(&str, &str)] = &[
     ("transactions", "steady = true\nexpires = '60s'"),
 ];
 
-/// A group whose members come and go, and lose every second assignment.
-const GROUP: &str = "clients = 3\nrate = '30/s'\ngroup = 6\nloses = 50\nbackoff = '400ms'";
+/// A group in which one member stays and loses most assignments, while a busy one comes and goes.
+const MEMBERS: [&str; 2] =
+    ["rate = '15/s'\nloses = 60\nbackoff = '400ms'", "rate = '150/s'\nbackoff = '1ms'"];
 
 fn table(text: &str) -> Table {
     text.parse().expect("the swarm draws TOML")
@@ -51,7 +52,9 @@ pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
     if chance.odds(if shape.is_cluster() { 1 } else { 4 }, 4) {
         let kind = *chance.pick(&["consumer_groups", "consumer_groups", "streams"]);
         let own = if kind == "streams" { "" } else { *chance.pick(&["assignor = 'range'", ""]) };
-        loads.push(table(&format!("kind = '{kind}'\n{GROUP}\n{own}")).into());
+        for member in MEMBERS {
+            loads.push(table(&format!("kind = '{kind}'\ngroup = 6\n{member}\n{own}")).into());
+        }
     }
     for load in loads.iter_mut().filter_map(Value::as_table_mut) {
         let kind = load["kind"].as_str().unwrap_or_default().to_owned();

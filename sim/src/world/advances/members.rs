@@ -7,7 +7,7 @@
 use super::delays::Allowance;
 use super::tap::{Exchange, Request, Tap};
 use super::{Party, Survey, Tries};
-use crate::heap::{MS, Nanos, SECOND};
+use crate::heap::{MS, Nanos};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::config::lookup::Lookup;
 use sordini_core::metadata::Metadata;
@@ -28,7 +28,7 @@ use sordini_wire::message::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use sordini_wire::primitive::{Str, Uuid};
 
 /// How long a member may stay behind. No timer is involved: its next heartbeat moves it on.
-const CATCH_UP: Nanos = SECOND / 2;
+const CATCH_UP: Nanos = 100 * MS;
 /// From this rebalance timeout on, a member counts as having Kafka's default, ms.
 const LONG_REBALANCE_MS: i32 = 60_000;
 const UNKNOWN_MEMBER: [i16; 2] = [25, 69];
@@ -318,7 +318,9 @@ impl Group {
     fn on_beat(&mut self, beat: Beat, (sent, now): (Nanos, Nanos)) {
         let is_success = beat.code == 0 && beat.sent_epoch >= 0;
         for other in self.members.values_mut().filter(|_| is_success) {
-            other.is_overtaken |= other.changed_at < sent && other.epoch < beat.epoch;
+            if !other.is_overtaken && other.changed_at < sent && other.epoch < beat.epoch {
+                (other.is_overtaken, other.beats) = (true, Tries::default());
+            }
         }
         let member = self.members.entry(beat.member.clone()).or_default();
         member.open_joins = member.open_joins.saturating_sub(u32::from(beat.sent_epoch == 0));
