@@ -2,6 +2,7 @@
 //! while a tool waits, sends a request or reads a running broker's directory.
 
 use super::disk::{Files, read_at};
+use super::holds::Hold;
 use super::stall::Stall;
 use crate::chance::Chance;
 use crate::failure::Failure;
@@ -73,6 +74,7 @@ pub struct Machine<'a> {
     /// When the tool began, and the controller's epoch then.
     begun: Cell<(Nanos, Option<u32>)>,
     ignores_holds: bool,
+    hold: Cell<Option<Hold>>,
 }
 
 impl<'a> Machine<'a> {
@@ -101,6 +103,7 @@ impl<'a> Machine<'a> {
             stall: Stall::default(),
             begun,
             ignores_holds,
+            hold: Cell::default(),
         }
     }
 
@@ -219,12 +222,25 @@ impl<'a> Machine<'a> {
         }
     }
 
-    /// Whether this is a request to hold compaction that the brokers do not know.
-    fn ignores(&self, request: &FetchRequest) -> bool {
+    /// Sends a Fetch, which may hold compaction, or end the hold.
+    fn fetch(&self, node: i32, request: &FetchRequest) -> Result<FetchResponse> {
         let mut operations = request.topics.iter().flat_map(|topic| &topic.partitions);
-        self.ignores_holds
-            && request.cluster_id.is_some()
-            && operations.any(|p| p.partition == HOLD)
+        if request.cluster_id.is_none() || !operations.any(|p| p.partition == HOLD) {
+            return self.call(node, request, 17);
+        }
+        if self.ignores_holds {
+            return Ok(FetchResponse::default());
+        }
+        if let Some(Err(failure)) = self.hold.take().map(|hold| hold.check(&self.world.borrow())) {
+            self.fail(failure);
+        }
+        let sent = self.world.borrow().now;
+        let response: FetchResponse = self.call(node, request, 17)?;
+        let world = self.world.borrow();
+        let until = sent + world.ledger.soonest(request.max_wait_ms as u64);
+        let node = if world.scenario.cluster { node as u32 } else { 0 };
+        self.hold.set(Hold::of(&world, node, until).filter(|_| response.error_code == 0));
+        Ok(response)
     }
 
     fn call_all<Q: Message, A: Message>(&self, all: Vec<(i32, Q)>, version: i16) -> Result<Vec<A>> {
@@ -333,7 +349,9 @@ impl Host for Machine<'_> {
     }
 
     fn warn(&self, line: &str) {
-        super::tell(&mut self.world.borrow_mut(), || line.to_owned());
+        let world = &mut self.world.borrow_mut();
+        world.ledger.tolerates(super::OUTRUN, line.contains("deleted faster than"));
+        super::tell(world, || line.to_owned());
     }
 
     fn show_time(&self, ms: i64) -> String {
@@ -460,11 +478,8 @@ impl Cluster for Client<'_, '_> {
     }
 
     fn fetch_from_controller(&mut self, request: &FetchRequest) -> Result<FetchResponse> {
-        if self.machine.ignores(request) {
-            return Ok(FetchResponse::default());
-        }
         let controller = self.metadata(Vec::new())?.controller_id;
-        self.machine.call(if controller < 0 { self.node } else { controller }, request, 17)
+        self.machine.fetch(if controller < 0 { self.node } else { controller }, request)
     }
 
     fn fetch(&mut self, requests: Vec<(i32, FetchRequest)>) -> Result<Vec<FetchResponse>> {
@@ -489,10 +504,7 @@ impl Cluster for Client<'_, '_> {
 
 impl Connection for Client<'_, '_> {
     fn fetch(&mut self, request: &FetchRequest) -> Result<FetchResponse> {
-        if self.machine.ignores(request) {
-            return Ok(FetchResponse::default());
-        }
-        let response = self.machine.call(self.node, request, 17)?;
+        let response = self.machine.fetch(self.node, request)?;
         self.machine.stall.note_fetch(request, &response);
         Ok(response)
     }

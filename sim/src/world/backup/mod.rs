@@ -8,6 +8,7 @@
 mod audit;
 mod bucket;
 mod disk;
+mod holds;
 mod host;
 mod sources;
 mod stall;
@@ -39,6 +40,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use takeover::Announced;
 
+/// The tolerance for a backup that deletions have outrun.
+const OUTRUN: &str = "a backup without the records that were deleted during it";
 /// The new data directory.
 const TARGET: &str = "/new";
 /// A directory that looks like a log's, and is the operator's.
@@ -90,6 +93,7 @@ impl World {
             return Err(failure);
         }
         self.looks.insert(RESTORED, fork.looks.get(RESTORED).copied().unwrap_or_default());
+        self.ledger.tolerates(OUTRUN, fork.ledger.causes.tolerated.contains_key(OUTRUN));
         Ok(())
     }
 
@@ -448,5 +452,23 @@ impl Trial<'_> {
             self.world(|original| tell(original, || format!("restored: {line}")));
         }
         logs.map_err(|found| failure(format!("the restored broker: {found}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::{Watch, run};
+
+    #[test]
+    fn a_backup_that_retention_outruns_ends_while_producers_write() {
+        let text = include_str!("../../../../scenarios/tools/backup_outrun.toml");
+        let scenario = Arc::new(Scenario::parse("backup_outrun", text).expect("a scenario"));
+        let is_outrun = |seed| {
+            let outcome = run(&scenario, seed, Watch::default());
+            assert!(outcome.failure.is_none(), "{:?}", outcome.failure);
+            outcome.report.tolerated.contains_key(OUTRUN)
+        };
+        assert!(scenario.all_seeds().any(is_outrun));
     }
 }
