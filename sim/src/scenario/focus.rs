@@ -37,7 +37,7 @@ impl Focus {
         } else if !shape.is_cluster() && chance.odds(1, 5) {
             // A share of its own, which new focuses do not dilute.
             &single_nodes::DIRECT_WRITES
-        } else if chance.odds(1, 20) {
+        } else if chance.odds(1, if shape.is_cluster() { 12 } else { 20 }) {
             if shape.is_cluster() { &tiered::STALE_START } else { &tiered::BOTH_TIERS }
         } else {
             return None;

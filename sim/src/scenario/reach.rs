@@ -109,12 +109,15 @@ const RECURRING: &[&str] = &[
 struct Reach<'a> {
     text: &'a str,
     kinds: Vec<&'a str>,
+    span_ms: u64,
 }
 
 /// The scenario with its aims corrected.
 pub(super) fn aim(seed: u64, text: &str) -> String {
     let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX), Purpose::Moments);
-    let reach = Reach { text, kinds: sections(text).filter_map(|s| s.get("kind")).collect() };
+    let kinds = sections(text).filter_map(|section| section.get("kind")).collect();
+    let span = sections(text).next().and_then(|head| ms(head.get("span")?));
+    let reach = Reach { text, kinds, span_ms: span.unwrap_or(0) };
     let mut out = String::with_capacity(text.len() + 256);
     for section in sections(text) {
         match section.is_fault() {
@@ -125,7 +128,23 @@ pub(super) fn aim(seed: u64, text: &str) -> String {
     out
 }
 
+/// A time in whole seconds or milliseconds, as the draws write it.
+fn ms(time: &str) -> Option<u64> {
+    match time.strip_suffix("ms") {
+        Some(ms) => ms.parse().ok(),
+        None => time.strip_suffix('s')?.parse().ok().map(|seconds: u64| seconds * 1000),
+    }
+}
+
 impl Reach<'_> {
+    /// A range that reaches the end of the span leaves its last strikes no time to wait.
+    fn earlier(&self, when: &str) -> Option<String> {
+        let (from, to) = when.split_once("..")?;
+        let (from, to) = (ms(from)?, ms(to)?);
+        (to + 1000 >= self.span_ms && 2 * from < self.span_ms && from + 2 < to)
+            .then(|| format!("{from}ms..{}ms", to.min(from.midpoint(self.span_ms) + 1)))
+    }
+
     fn has(&self, need: Need) -> bool {
         match need {
             Kind(kinds) => kinds.iter().any(|kind| self.kinds.contains(kind)),
@@ -173,17 +192,30 @@ impl Reach<'_> {
             }
             marks.join(" ")
         });
-        let is_aim =
-            |line: &&str| ["where = ", "while = ", "on = "].iter().any(|k| line.starts_with(k));
-        for line in fault.0.lines().filter(|line| !line.is_empty() && !is_aim(line)) {
+        let waits = trigger.is_some() || marks.is_some();
+        let when = fault.get("when").filter(|_| waits).and_then(|when| self.earlier(when));
+        // Each strike needs a moment of its own.
+        let is_scarce = |marks: &String| !marks.split(' ').any(|mark| RECURRING.contains(&mark));
+        let is_once =
+            marks.as_ref().is_some_and(is_scarce) && matches!(fault.get("times"), Some("2" | "3"));
+        let is_kept = |line: &&str| match line.split(' ').next() {
+            Some("" | "where" | "while" | "on") => false,
+            Some("when") => when.is_none(),
+            Some("times") => !is_once,
+            _ => true,
+        };
+        for line in fault.0.lines().filter(is_kept) {
             let _ = writeln!(out, "{line}");
         }
-        for (key, value) in [("where", role), ("while", trigger), ("on", marks.as_deref())] {
+        let (when, marks) = (when.as_deref(), marks.as_deref());
+        for (key, value) in [("when", when), ("where", role), ("while", trigger), ("on", marks)] {
             if let Some(value) = value {
                 let _ = writeln!(out, "{key} = \"{value}\"");
             }
         }
-        if trigger.is_some() || marks.is_some() {
+        // The checks of a fault that never ends rely on its target.
+        let has_role = role.is_some_and(|role| role != "any" && !role.starts_with("node "));
+        if waits || has_role && fault.get("mend") != Some("never") {
             *out += "anyway = true\n";
         }
     }
@@ -209,11 +241,26 @@ mod tests {
         assert_eq!(aimed("", marker)[1].as_deref(), Some("uncommitted"));
         let coordinator = "where = \"coordinator\"\n";
         assert_eq!(aimed(transactions, coordinator)[0].as_deref(), Some("coordinator"));
-        assert_eq!(aimed("", coordinator), [Some("leader".into()), None, None, None]);
+        assert_eq!(
+            aimed("", coordinator),
+            [Some("leader".into()), None, None, Some("true".into())]
+        );
         let [.., marks, anyway] = aimed("", "on = \"Mended Elected ReadOnly\"\n");
         assert_eq!((marks.as_deref(), anyway.as_deref()), (Some("Elected"), Some("true")));
         let marks = aimed("", "on = \"Mended\"\n")[2].clone().expect("it still waits");
         assert!(RECURRING.contains(&marks.as_str()), "{marks}");
+    }
+
+    #[test]
+    fn a_strike_that_waits_is_due_early_unless_it_is_meant_to_be_late() {
+        let when = |when: &str, aim_key: &str| {
+            let text = aim(0, &format!("span = \"4s\"\n[[fault]]\nwhen = \"{when}\"\n{aim_key}"));
+            sections(&text).last().and_then(|fault| fault.get("when")).map(str::to_owned)
+        };
+        let mark = "on = \"Checkpointed\"\n";
+        assert_eq!(when("500ms..4s", mark).as_deref(), Some("500ms..2251ms"));
+        assert_eq!(when("500ms..4s", "").as_deref(), Some("500ms..4s"));
+        assert_eq!(when("3300ms..4s", mark).as_deref(), Some("3300ms..4s"));
     }
 
     #[test]

@@ -27,6 +27,7 @@ impl World {
         };
         if moment != Moment::Unsought {
             if self.aimed.contains(&n) {
+                self.tell(Actor::World, || format!("the moment of {} has not come", spec.name()));
                 self.strike_as(Moment::Missed, n, target(self, None).unwrap_or(drawn));
             }
         } else if spec.marks.is_none()
