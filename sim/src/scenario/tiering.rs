@@ -117,10 +117,10 @@ fn stale_starts(chance: &mut Chance, out: &mut String, shape: &Shape) {
         "[[fault]]\nkind = \"peer_link\"\nwhere = \"node {lagging}\"\npeer = \"controller\"\n\
          shape = \"pair\"\neffect = \"stall\"\nway = \"in\"\nconnection = \"records\"\n\
          when = \"{at}ms\"\nmend = \"1s..2s\"\n\
-         [[fault]]\nkind = \"process_stop\"\nwhere = \"node {}\"\non = \"StartRaised\"\n\
+         [[fault]]\nkind = \"process_stop\"\nwhere = \"node {}\"\n\
          when = \"{}ms\"\nmend = \"200ms..1s\"\n",
         if lagging > 1 { lagging - 1 } else { 2 },
-        at + 300
+        at + 400
     );
 }
 
