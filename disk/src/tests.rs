@@ -479,7 +479,7 @@ fn the_store_lane_leaves_deletions_to_their_thread() {
     let removals = Removals::new(4);
 
     let op = DiskOp { kind: OpKind::RemoveDir { dir }, done: Done::Ticket(7) };
-    assert!(matches!(store::run(&files, &removals, op), Ran::Removing));
+    assert!(matches!(store::run(&files, &removals, op), store::Ran::Removing));
     assert!(file.exists());
 
     removals.run(&files, |done, result| {

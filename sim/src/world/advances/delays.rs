@@ -228,8 +228,10 @@ impl Delays {
         self.informed = informed.map(|node| node.id as usize);
 
         let store = &world.store;
-        let has_fault = !(store.faults.is_empty() && store.lying.is_empty())
-            || !(store.wrong.is_empty() && store.link.rates.is_empty())
+        let has_fault = !store.faults.is_empty()
+            || !store.lying.is_empty()
+            || !store.wrong.is_empty()
+            || !store.link.rates.is_empty()
             || store.losses.keys().next().is_some()
             || world.was_store_troubled(since)
             || world.was_store_slow(since)
