@@ -1,4 +1,4 @@
-//! What a trickle into tiered partitions costs, at one and at ten times the history.
+//! Costs that must not grow with the history of a trickle, or with the number of partitions.
 
 use sordini_sim::heap::SECOND;
 use sordini_sim::scenario::Scenario;
@@ -79,7 +79,7 @@ fn raft_steps_per_record(partitions: u32) -> u64 {
         [[load]]
         kind = "produce"
         rate = "5/s"
-        records = "1"
+        records = "1..2"
         "#
     );
     let scenario = Arc::new(Scenario::parse("tests/growth.rs", &text).expect("a scenario"));
@@ -99,7 +99,39 @@ fn raft_steps_per_record(partitions: u32) -> u64 {
 
 #[test]
 fn a_record_costs_the_same_raft_steps_among_idle_partitions() {
-    // Thirteen steps replicate it, and about seven make its log quiescent again.
+    // They replicate it, and make its log quiescent again.
     let steps = [1, 16].map(raft_steps_per_record);
-    assert!(steps.iter().all(|steps| *steps <= 25), "{steps:?}");
+    assert!(steps.iter().all(|steps| *steps <= 20), "{steps:?}");
+}
+
+#[test]
+fn elections_begin_together_however_many_slices_learn_of_a_dead_leader() {
+    let text = r#"
+        title = "a node dies"
+        cluster = true
+        nodes = 3
+        span = "1h"
+        topic = { name = "t", partitions = 12 }
+        [limits]
+        scan_items_max = 4
+        [[load]]
+        kind = "produce"
+        operations = 1
+        [[fault]]
+        kind = "process_crash"
+        where = "node 2"
+        when = "3000ms..3001ms"
+        mend = "100s"
+    "#;
+    let scenario = Arc::new(Scenario::parse("tests/growth.rs", text).expect("a scenario"));
+    let mut world = World::new(1, scenario);
+    // The end is less than a tick after the crash.
+    let [before, after] = [2990, 3090].map(|until_ms| {
+        while world.now < until_ms * SECOND / 1000 {
+            world.step().expect("no check fails");
+        }
+        let replicas = (0..2).flat_map(|node| world.broker(node).partitions().values());
+        replicas.filter(|partition| &*partition.name == "t" && partition.leads().is_some()).count()
+    });
+    assert_eq!((before, after), (8, 12));
 }

@@ -28,10 +28,8 @@ impl Node {
         }
         self.peers.closed(ctx.now.mono, conn);
         self.forget(conn);
-        if self.detect_failures(ctx) {
-            // A closed connection leaves no doubt, so elections need not wait for the next tick.
-            self.tick_at = ctx.now.mono;
-        }
+        self.replicas.nodes.note_closed();
+        self.detect_failures(ctx);
     }
 
     /// Hands a frame to the component that it is for.

@@ -122,21 +122,25 @@ impl Node {
         }
     }
 
-    /// Tells the replicas whose leader's node is lost. Returns whether there are any.
-    pub(super) fn detect_failures(&mut self, ctx: &mut TurnContext<'_>) -> bool {
+    /// Tells the replicas whose leader's node is lost.
+    pub(super) fn detect_failures(&mut self, ctx: &mut TurnContext<'_>) {
         self.replicas.nodes.observe(&self.peers, ctx.now.mono);
-        self.report_lost_leaders(ctx)
+        self.report_lost_leaders(ctx);
     }
 
     /// Continues that with the next slice of the replicas.
-    pub(super) fn report_lost_leaders(&mut self, ctx: &mut TurnContext<'_>) -> bool {
+    pub(super) fn report_lost_leaders(&mut self, ctx: &mut TurnContext<'_>) {
         let Replicas { nodes, partitions, active, store, .. } = &mut self.replicas;
         let leaderless =
             nodes.wake_logs(partitions, active, store.marks(), &self.local.limits, ctx.now.mono);
         for log in &leaderless {
             self.step(ctx, Step { log: *log, cause: Cause::LeaderLost });
         }
-        !leaderless.is_empty()
+        // A closed connection leaves no doubt, so elections need not wait for the next tick. They
+        // begin together after the last slice, and share their syncs.
+        if self.replicas.nodes.take_urgency() {
+            self.tick_at = ctx.now.mono;
+        }
     }
 
     /// Advances the timers of the replicas that are not quiescent.

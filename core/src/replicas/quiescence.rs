@@ -27,6 +27,10 @@ pub(crate) struct NodeWatch {
     /// The same before that check.
     before: BTreeMap<NodeId, Option<ConnId>>,
     scan: Scan<LogId>,
+    /// Whether a connection has closed since the last pass ended.
+    has_closed: bool,
+    /// Whether this pass has found a log whose leader is lost.
+    has_lost: bool,
 }
 
 impl NodeWatch {
@@ -65,6 +69,17 @@ impl NodeWatch {
         }
     }
 
+    /// A connection between nodes has closed.
+    pub fn note_closed(&mut self) {
+        self.has_closed = true;
+    }
+
+    /// Whether a pass has just ended in which logs lost their leader to a closed connection.
+    pub fn take_urgency(&mut self) -> bool {
+        !self.scan.is_running()
+            && std::mem::take(&mut self.has_closed) & std::mem::take(&mut self.has_lost)
+    }
+
     /// Wakes the next logs of nodes that have come or gone. Returns those that lost their leader.
     pub fn wake_logs(
         &mut self,
@@ -74,7 +89,7 @@ impl NodeWatch {
         limits: &Limits,
         now: Mono,
     ) -> Vec<LogId> {
-        let NodeWatch { alive, before, scan } = self;
+        let NodeWatch { alive, before, scan, has_lost, .. } = self;
         let has_changed = |node: NodeId| before.get(&node) != alive.get(&node);
         let is_lost = |node| has_changed(node) && before.get(&node).is_some_and(Option::is_some);
         let mut without_leader = Vec::new();
@@ -95,6 +110,7 @@ impl NodeWatch {
             }
         }
         without_leader.iter().for_each(|log| active.classify(*log, false));
+        *has_lost |= !without_leader.is_empty();
         without_leader
     }
 }
