@@ -24,6 +24,8 @@ pub struct Limits {
     pub producers_per_partition_max: usize,
     /// Longest time a Fetch may wait, milliseconds.
     pub fetch_wait_ms_max: u64,
+    /// How long each idle partition holds a small response without a fetch session, microseconds.
+    pub fetch_pace_us: u64,
     /// The log of a coordinator ends no segment early that is shorter, bytes.
     pub group_log_bytes_min: u64,
     /// A look at the records of a batch that takes longer, about, is left to a worker, nanoseconds.
@@ -82,6 +84,7 @@ pub const DEFAULT: Limits = Limits {
     partitions_max: 100_000,
     producers_per_partition_max: usize::MAX,
     fetch_wait_ms_max: 10 * 60 * 1000,
+    fetch_pace_us: 20,
     // Each makes a compaction, and that two checkpoints.
     group_log_bytes_min: 4 << 20,
     // To another thread and back takes some 50 us.

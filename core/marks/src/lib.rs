@@ -42,6 +42,7 @@ table! {
     WaveBegun "small segment writes of several logs were submitted together";
     IndexThinned "a checkpoint of many logs dropped the index entries of a small write";
     IdleFetchWoken "a fetch without a session was woken by a partition that it had found idle";
+    FetchPaced "a small response to a fetch with many idle partitions was held back";
     WentStraight "a large batch was written directly to its segment";
     StraightUnderLoad "the load of other logs made a log bypass the journal";
     HeldForJournal "batches that were held for a direct write went to the journal";

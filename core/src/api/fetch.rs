@@ -91,11 +91,14 @@ pub fn handle(
             && node.reads.fetch_sessions().make_room(now, count, sessions_max);
         session.epoch = if is_cached { 0 } else { -1 };
     }
-    let mut layout = None;
+    let mut layout: Option<Layout> = None;
     if session.epoch != 0 {
         let may_be_idle = session.epoch < 0 && !is_racked && !is_throttled;
         let split = may_be_idle.then(|| split_idle(node, ctx, call, &request)).flatten();
         (session.targets, layout) = split.unwrap_or_else(|| (targets(&request, by_id), None));
+        if let Some(layout) = &mut layout {
+            layout.begin_pace(now, node.limits().fetch_pace_us);
+        }
     }
     let opened = node.reads.open_session(
         &mut node.replicas,

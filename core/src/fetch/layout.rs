@@ -3,9 +3,18 @@
 //! Such a fetch names all its partitions, and its response must list them all. Most are *idle*: the
 //! client has read them to their end. They are only noted here, and become targets of the fetch if
 //! their log moves while it waits.
+//!
+//! The client pays for every partition too, and fetches again at once. Under a trickle it would use
+//! a whole core for a few records at a time, so small responses to wide fetches are *paced*.
 
 use super::{Target, TopicKey};
-use sordini_log::Offset;
+use sordini_log::{Mono, Offset};
+
+/// A shorter pace is left out: such a fetch is cheap enough.
+const PACE_MS_MIN: u64 = 5;
+const PACE_MS_MAX: u64 = 200;
+/// A response with so many bytes for each idle partition is worth its cost.
+const WORTH_BYTES: u64 = 256;
 
 /// One partition of the request.
 #[derive(Clone, Copy, Debug)]
@@ -29,12 +38,15 @@ pub struct Layout {
     woken: Vec<usize>,
     /// The most bytes that the slots may give that were idle at first.
     idle_bytes_max: u64,
+    /// A small response is held until then.
+    paced_until: Mono,
 }
 
 impl Layout {
     pub(crate) fn with_capacity(topics: usize, slots: usize) -> Layout {
         let (topics, slots) = (Vec::with_capacity(topics), Vec::with_capacity(slots));
-        Layout { slots, topics, active: Vec::new(), woken: Vec::new(), idle_bytes_max: 0 }
+        let (active, woken) = (Vec::new(), Vec::new());
+        Layout { slots, topics, active, woken, idle_bytes_max: 0, paced_until: Mono(0) }
     }
 
     /// The position of the next slot.
@@ -61,6 +73,24 @@ impl Layout {
 
     pub(crate) fn has_idle(&self) -> bool {
         self.active.len() < self.slots.len()
+    }
+
+    fn idle_count(&self) -> u64 {
+        (self.slots.len() - self.active.len()) as u64
+    }
+
+    /// The pace counts from the request, so a record that ends a long wait is sent at once.
+    pub(crate) fn begin_pace(&mut self, now: Mono, us_per_idle: u64) {
+        let ms = self.idle_count().saturating_mul(us_per_idle) / 1000;
+        if ms >= PACE_MS_MIN {
+            self.paced_until = now.after_ms(ms.min(PACE_MS_MAX));
+        }
+    }
+
+    /// Until when a response of this size is held, if it is.
+    pub(crate) fn paced_until(&self, now: Mono, bytes: u64) -> Option<Mono> {
+        let is_small = bytes < self.idle_count() * WORTH_BYTES;
+        (is_small && now < self.paced_until).then_some(self.paced_until)
     }
 
     pub(crate) fn idle_bytes_max(&self) -> u64 {

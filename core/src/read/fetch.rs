@@ -15,6 +15,7 @@ use crate::replicas::remote::{Reader, Unavailable};
 use crate::waits::{Served, Wait};
 use sordini_log::disk::{DiskResult, OpKind};
 use sordini_log::{LogId, Mono, Offset, Read};
+use sordini_marks::Mark;
 use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
 
@@ -50,6 +51,8 @@ struct Evaluation {
     unread: Vec<LogId>,
     /// Whether any partition has [`Behind::Awaited`].
     is_awaited: bool,
+    /// Whether the limits left records out.
+    has_more: bool,
 }
 
 impl Evaluation {
@@ -100,8 +103,17 @@ impl Reads {
         let has_idle = fetch.has_idle || fetch.layout.as_ref().is_some_and(Layout::has_idle);
         let nothing_to_wait_for = !has_idle && fetch.reads.iter().all(|r| r.log.is_none());
         let enough = look.bytes >= fetch.options.bytes_min;
-        if over || look.urgent || nothing_to_wait_for || enough && !is_held {
+        let is_ready = enough && !is_held;
+        // Only a consumer that has caught up is paced.
+        let is_local = fetch.reads.iter().all(|read| read.remote.is_none());
+        let layout = fetch.layout.as_ref().filter(|_| is_ready && !look.has_more && is_local);
+        let paced_until = layout.and_then(|layout| layout.paced_until(cx.now(), look.bytes));
+        if over || look.urgent || nothing_to_wait_for || is_ready && paced_until.is_none() {
             return self.fetch_response(replicas, cx, fetch);
+        }
+        if let Some(until) = paced_until {
+            fetch.options.deadline = fetch.options.deadline.min(until);
+            replicas.store.marks().mark(Mark::FetchPaced);
         }
         fetch.release();
         Served::Waits(Wait::Fetch(Box::new(fetch)))
@@ -169,8 +181,8 @@ impl Reads {
     ) -> Evaluation {
         let reads = Vec::with_capacity(targets.len());
         let (cold, unread) = (Vec::new(), Vec::new());
-        let mut look =
-            Evaluation { reads, cold, bytes: 0, urgent: false, unread, is_awaited: false };
+        let (urgent, is_awaited, has_more) = (false, false, false);
+        let mut look = Evaluation { reads, cold, bytes: 0, urgent, unread, is_awaited, has_more };
         let mut left = options.bytes_max;
         let mut lent_left = local.limits.unsent_bytes_max;
         for (slot, target) in targets.iter().enumerate() {
@@ -212,6 +224,7 @@ impl Reads {
                 (limit, lent_left),
             );
             look.urgent |= behind == Behind::Unlent;
+            look.has_more |= behind == Behind::More || left == 0;
             look.is_awaited |= behind == Behind::Awaited;
             look.unread.extend((behind == Behind::Unread).then_some(log));
             // Where there is more, what may be read is there, though whole batches may not fill it.

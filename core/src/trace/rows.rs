@@ -386,6 +386,7 @@ fields!(Limits {
     partitions_max,
     producers_per_partition_max,
     fetch_wait_ms_max,
+    fetch_pace_us,
     group_log_bytes_min,
     check_ns_max,
     check_bytes_max,

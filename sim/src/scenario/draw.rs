@@ -323,6 +323,7 @@ fn limits(chance: &mut Chance, out: &mut String, shape: &Shape) {
         ("requests_in_flight_max", &[1, 2, 3][..]),
         ("unsent_bytes_max", &[1, 1000, 50_000]),
         ("fetch_bytes_max", &[1, 1000, 50_000]),
+        ("fetch_pace_us", &[5000]),
         ("group_log_bytes_min", &[1, 3000]),
         ("state_piece_bytes", &[100, 1000]),
         ("messages_astray", &[2, 10, 10]),

@@ -123,6 +123,7 @@ pub fn limits(root: &Params<'_>) -> Result<Limits, BadInput> {
     limits.producers_per_partition_max =
         number("producers_per_partition_max", limits.producers_per_partition_max as u64)? as usize;
     limits.fetch_wait_ms_max = number("fetch_wait_ms_max", limits.fetch_wait_ms_max)?;
+    limits.fetch_pace_us = number("fetch_pace_us", limits.fetch_pace_us)?;
     limits.group_log_bytes_min = number("group_log_bytes_min", limits.group_log_bytes_min)?;
     limits.check_ns_max = number("check_ns_max", limits.check_ns_max)?;
     limits.check_bytes_max = number("check_bytes_max", limits.check_bytes_max)?;

@@ -127,6 +127,39 @@ fn a_fetch_without_a_session_reads_only_the_partitions_that_have_news() {
 }
 
 #[test]
+fn a_small_response_to_a_wide_fetch_is_paced_from_its_request() {
+    let mut rig = Rig::within(Limits { fetch_pace_us: 1000, ..Limits::default() });
+    let mut request = FetchRequest { min_bytes: 1, max_wait_ms: 500, ..sessionless(&mut rig, 20) };
+    rig.turn(opened(ConnId(2)));
+    let with_records = |rig: &mut Rig| {
+        let response: FetchResponse = rig.answer(CONN, FETCH)?;
+        Some(summary(&response).iter().filter(|(.., has)| *has).count())
+    };
+    rig.send(&request, FETCH);
+    produce_beside(&mut rig, "t0");
+    rig.wait(19);
+    produce_beside(&mut rig, "t1");
+    assert_eq!(with_records(&mut rig), None);
+    rig.wait(1);
+    assert_eq!(with_records(&mut rig), Some(2));
+
+    request.topics[..2].iter_mut().for_each(|topic| topic.partitions[0].fetch_offset = 1);
+    rig.send(&request, FETCH);
+    rig.wait(20);
+    assert_eq!(with_records(&mut rig), None);
+    produce_beside(&mut rig, "t2");
+    assert_eq!(with_records(&mut rig), Some(1), "it has waited long enough");
+
+    rig.send(&FetchRequest { max_wait_ms: 0, ..request.clone() }, FETCH);
+    assert_eq!(with_records(&mut rig), Some(1), "the client does not wait");
+
+    produce_beside(&mut rig, "t2");
+    request.topics[2].partitions[0].partition_max_bytes = 1;
+    rig.send(&request, FETCH);
+    assert_eq!(with_records(&mut rig), Some(1), "the client is behind");
+}
+
+#[test]
 fn idle_partitions_get_the_response_that_reading_them_gives() {
     let mut rig = Rig::new();
     let mut request = FetchRequest { max_wait_ms: 0, ..sessionless(&mut rig, 4) };
