@@ -39,7 +39,8 @@ impl Machines {
 /// A story: what it adds to the scenario, given its chance.
 type Story = fn(&mut Draft<'_>);
 
-const STORIES: &[Story] = &[losses, small_disks, lone_rack, rack_outage, hot_spots, bad_nodes];
+const STORIES: &[Story] =
+    &[losses, small_disks, lone_rack, rack_outage, hot_spots, bad_nodes, operator];
 
 /// A scenario that is being drawn.
 struct Draft<'a> {
@@ -50,6 +51,7 @@ struct Draft<'a> {
     span_ms: u64,
     mode: &'static str,
     timeout_ms: u64,
+    window_ms: u64,
     /// Further top-level keys, broker keys, and loads and faults.
     head: String,
     broker: String,
@@ -71,6 +73,7 @@ pub(super) fn draw(seed: u64) -> Option<String> {
         span_ms: 3000,
         mode: "repair",
         timeout_ms: 1000,
+        window_ms: 3000,
         head: String::new(),
         broker: String::new(),
         rows: String::new(),
@@ -148,7 +151,7 @@ impl Draft<'_> {
     }
 
     fn text(self, seed: u64) -> String {
-        let Draft { nodes, founders, partitions, span_ms, mode, timeout_ms, .. } = self;
+        let Draft { nodes, founders, partitions, span_ms, mode, timeout_ms, window_ms, .. } = self;
         let Draft { head, broker, rows, .. } = self;
         format!(
             r#"title = "swarm seed {seed}"
@@ -175,7 +178,7 @@ preferred_wait_ms = 300
 "balance.interval.ms" = 100
 "balance.node.timeout.ms" = {timeout_ms}
 "balance.cooldown.ms" = 2000
-"balance.window.ms" = 3000
+"balance.window.ms" = {window_ms}
 "balance.slow.sync.ms" = 5
 "broker.session.timeout.ms" = 500
 "replica.lag.time.max.ms" = 1000
@@ -211,7 +214,7 @@ fn losses(draft: &mut Draft<'_>) {
 fn small_disks(draft: &mut Draft<'_>) {
     draft.cluster(&[5, 5, 6], &[0]);
     draft.partitions = draft.nodes;
-    let sizes = [600_000, 600_000, 600_000, 600_000, 700_000, 700_000, 700_000, 900_000];
+    let sizes = [600_000, 600_000, 600_000, 600_000, 670_000, 670_000, 670_000, 900_000];
     let sizes: Vec<u64> = (0..draft.nodes).map(|_| *draft.chance.pick(&sizes)).collect();
     let _ = writeln!(draft.head, "disk_bytes = {sizes:?}");
     let rate = draft.chance.pick(&[30_000, 200_000]);
@@ -231,14 +234,25 @@ fn small_disks(draft: &mut Draft<'_>) {
     }
 }
 
-/// The only node of a rack is replaced, and returns. An operator ignores the racks.
+/// The only node of a rack is replaced, and returns.
 fn lone_rack(draft: &mut Draft<'_>) {
     draft.cluster(&[4, 4, 5], &[3]);
     draft.trickle(30_000);
     let last = format!("node {}", draft.nodes - 1);
     let kind = *draft.chance.pick(&["rack_down", "rack_down", "node_lost"]);
     draft.fault(kind, &last, (2500, 5500), "");
-    draft.admin("3/s", &["reassign", "reassign", "reassign explain", "reassign racks demote"]);
+    if draft.chance.odds(1, 2) {
+        draft.admin("3/s", &["explain", "reassign explain", "reassign racks demote"]);
+    }
+}
+
+/// An operator reassigns against the racks, and the pins outlast every other wait.
+fn operator(draft: &mut Draft<'_>) {
+    draft.cluster(&[4, 4, 5], &[3]);
+    (draft.window_ms, draft.span_ms) = (5000, 2000);
+    draft.trickle(30_000);
+    let does = ["reassign", "reassign explain", "reassign reassign racks demote pin pause resume"];
+    draft.admin("5/s", &does);
 }
 
 /// One of three racks fails, for a while or for good.

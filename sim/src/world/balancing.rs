@@ -111,7 +111,7 @@ impl World {
             self.pause(timeline::PERIOD)?;
             let Some(metadata) = self.informed_metadata() else { return Ok(()) };
             let settings = Settings::read(&self.scenario, metadata);
-            let is_early = metadata.feature_level() < FeatureLevel::LATEST;
+            let is_early = metadata.feature_level() < FeatureLevel::BALANCING;
             let is_disturbed =
                 self.has_passing_fault(began + patience) || self.ledger.balance.is_paused;
             if is_early || !is_disturbed && self.may_lack_controller() {
@@ -192,8 +192,13 @@ impl World {
 
     /// The audit restarts nodes and expects the same metadata, so nothing may be marked or moved.
     pub(super) fn stop_balancing(&mut self) -> Result<(), Failure> {
-        let is_supported = |metadata: &Metadata| metadata.feature_level() >= FeatureLevel::LATEST;
-        if !self.checks_balance() || !self.informed_metadata().is_some_and(is_supported) {
+        // Even with the default timers, a vote may still move to another rack.
+        let may_act = |metadata: &Metadata| {
+            let has_racks = self.scenario.rack_of(0).is_some();
+            metadata.feature_level() >= FeatureLevel::BALANCING
+                && (self.checks_balance() || has_racks && !metadata.members().learners.is_empty())
+        };
+        if !self.informed_metadata().is_some_and(may_act) {
             return Ok(());
         }
         let (resource, value) = (Resource::broker(None), Some("off".to_owned()));

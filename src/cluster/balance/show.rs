@@ -61,10 +61,7 @@ pub fn history(events: &[Event]) -> String {
     let row = |event: &Event| {
         let (subject, what, why) = match (&event.moved, &event.marked) {
             (Some(one), _) => (name(one), change(one), reason(one)),
-            (_, Some((node, text))) => {
-                let (what, why) = text.split_once(": ").unwrap_or((text, ""));
-                (format!("node {node}"), what.to_owned(), why.to_owned())
-            }
+            (_, Some((node, text))) => (format!("node {node}"), "mark".to_owned(), text.clone()),
             _ => return None,
         };
         Some(vec![rfc3339(event.at_ms), subject, what, why])

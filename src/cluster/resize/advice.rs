@@ -67,8 +67,7 @@ fn even_out(survey: &Survey, plan: &Plan, percent_max: u64, targets: &mut Target
     let mut loads = BTreeMap::from_iter(plan.before.iter().map(|load| (load.node, load.clone())));
     let mut nodes = survey.nodes.clone();
     for node in nodes.iter_mut().filter(|node| node.role == Role::Open) {
-        let mut marks = loads.get(&node.id.0).into_iter().flat_map(|load| &load.marks);
-        if marks.any(|mark| mark.is_in_effect) {
+        if loads.get(&node.id.0).is_some_and(is_marked) {
             node.role = Role::Cordoned;
         }
     }
@@ -80,6 +79,11 @@ fn even_out(survey: &Survey, plan: &Plan, percent_max: u64, targets: &mut Target
     let mut overfilling = 0;
     for (at, to) in planner::plan(&nodes, &layouts, Scope::Rebalance) {
         let one = survey.move_of(at, to);
+        // A marked node would not take the leadership.
+        let first = loads.get(&one.to[0].0).filter(|_| one.added().next().is_none());
+        if first.is_some_and(is_marked) {
+            continue;
+        }
         let fits = |load| has_room(load, one.bytes, percent_max);
         if !one.added().filter_map(|node| loads.get(&node.0)).all(fits) {
             overfilling += 1;
@@ -94,6 +98,10 @@ fn even_out(survey: &Survey, plan: &Plan, percent_max: u64, targets: &mut Target
             count(overfilling, "move")
         );
     }
+}
+
+fn is_marked(load: &NodeLoad) -> bool {
+    load.marks.iter().any(|mark| mark.is_in_effect)
 }
 
 /// The space that a move frees does not count, since it may come last.

@@ -85,8 +85,8 @@ const BLOCKED_COLUMNS = [
 /** @type {Column<Past>[]} */
 const HISTORY_COLUMNS = [
   ["Time", (one) => one.time.replace("T", " "), "word"],
-  ["Subject", ({ move, mark }) => (move ? partition(move) : `Node ${mark?.node}`)],
-  ["Change", ({ move, mark }) => (move ? [change(move), quiet(` ${reason(move)}`)] : mark?.detail)],
+  ["Subject", ({ move, mark }) => (move ? partition(move) : `Node ${mark?.node}`), "word"],
+  ["Change", ({ move, mark }) => (move ? `${change(move)}: ${reason(move)}` : mark?.detail)],
 ];
 
 /** @param {import("./route.js").Route} route */

@@ -361,13 +361,19 @@ impl Case<'_> {
             let Some(disk) = self.world.scenario.disk_bytes_of(id).filter(|_| is_known) else {
                 continue;
             };
-            let used = timeline.window(at, REPORT_AGE).iter().map(|s| s.used[id as usize]).min();
+            let window = timeline.window(at, REPORT_AGE);
+            let used = window.iter().map(|sample| sample.used[id as usize]).min().unwrap_or(0);
+            // Unless space was freed, that is from before the copies that have begun since.
+            let is_first = window[0].used[id as usize] <= used + disk / 100;
             let copies = || after.own_running().filter(|other| other.added().any(|to| to == id));
             let rest = |other: &Move| {
-                let copied = self.world.nodes[id as usize].bytes_of(other.log);
+                let copied = match is_first && other.at > window[0].at {
+                    true => 0,
+                    false => self.world.nodes[id as usize].bytes_of(other.log),
+                };
                 timeline.size(other.log, at - REPORT_AGE).saturating_sub(copied)
             };
-            let percent = (used.unwrap_or(0) + copies().map(rest).sum::<u64>()) * 100 / disk;
+            let percent = (used + copies().map(rest).sum::<u64>()) * 100 / disk;
             let goals = copies().chain([one]).filter_map(|other| other.reason.goal());
             let limit = after.settings.disk_limit(goals.min().unwrap_or_default());
             if percent > limit + DISK_SLACK {

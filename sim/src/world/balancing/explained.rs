@@ -45,8 +45,8 @@ impl World {
     fn explanation(&self) -> Option<Plan> {
         let timeline = &self.balancing.timeline;
         let sample = timeline.samples().last()?;
-        let is_calm = sample.states.iter().all(|state| matches!(state, State::Well | State::Down));
-        let is_calm = is_calm && timeline.changed_at() + REACTION < self.now;
+        let is_calm = self.members().all(|node| timeline.is_plain(node.id, self.now, REACTION))
+            && timeline.changed_at() + REACTION < self.now;
         if !is_calm || !timeline.had_one_controller(self.now, REACTION) {
             return None;
         }

@@ -253,13 +253,9 @@ impl World {
         }
         let Some(layout) = self.layout() else { return Ok(()) };
         let watch = layout.settings.watch() + REACTION;
-        let is_calm = |id: u32| {
-            let state = timeline.state(id);
-            matches!(state, State::Well | State::Down) && timeline.was(id, state, now, watch)
-        };
         if !timeline.had_one_controller(now, watch)
             || !timeline.always(now, watch, |sample| sample.repairs)
-            || !layout.nodes.keys().all(|id| is_calm(*id))
+            || !layout.nodes.keys().all(|id| timeline.is_plain(*id, now, watch))
             || layout.nodes.values().any(|node| node.mark.is_some())
         {
             return Ok(());

@@ -1,5 +1,6 @@
 //! The true state of the cluster, sampled at a fixed period.
 
+use super::NOTICE;
 use super::settings::{PAUSED, Settings};
 use crate::heap::{MS, Nanos, SECOND};
 use crate::world::{Node, World};
@@ -63,6 +64,13 @@ impl Timeline {
 
     pub fn was(&self, node: u32, state: State, end: Nanos, length: Nanos) -> bool {
         self.always(end, length, |sample| sample.states[node as usize] == state)
+    }
+
+    /// Whether a node was well throughout a time, or is known to be down. Until then, a new
+    /// controller waits for its report.
+    pub fn is_plain(&self, node: u32, end: Nanos, length: Nanos) -> bool {
+        self.was(node, State::Well, end, length)
+            || self.was(node, State::Down, end, length.max(NOTICE))
     }
 
     /// Whether one controller was in office and well throughout a time.
