@@ -28,7 +28,7 @@ from soak.security import secured
 NODES = (1, 2, 3, 4, 5)
 TOPIC, PARTITIONS = "skewed", 20
 # The traffic of a hot partition, as a multiple of another's; and that other's, in bytes per second.
-HEAT, UNIT = 4, 10_000
+HEAT, UNIT = 4, 15_000
 COOLDOWN = 6
 SETTINGS = [
     "balance.mode=full",
@@ -36,7 +36,8 @@ SETTINGS = [
     "balance.node.timeout.ms=15000",
     f"balance.cooldown.ms={COOLDOWN * 1000}",
     "balance.window.ms=10000",
-    "balance.min.rate=20000",
+    # Below a node's share of the bytes, and above the requests of `watch`.
+    "balance.min.rate=70000",
     # The nodes share a file system, which others may have filled.
     "balance.disk.max.percent=100",
     "offsets.topic.num.partitions=3",
@@ -225,7 +226,10 @@ def trial(cluster: Cluster) -> None:
     cluster.await_health()
     cluster.run("topic", "create", TOPIC, f"--partitions={PARTITIONS}", "--replicas=3")
     command = cluster.command("watch", "--check=all", "--replicas=3", "--rate=10")
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as watch:
+    with (
+        (cluster.directory / "watch.log").open("w") as log,
+        subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, text=True) as watch,
+    ):
         try:
             cluster.await_health()
             weights = [HEAT if one["leader"] == 1 else 1 for one in cluster.partitions()]
