@@ -38,13 +38,20 @@ impl Storage {
         let (mut passes, bytes_max) = (self.cached.batches.len(), self.config.cache_bytes_max);
         while self.cached_bytes > bytes_max {
             // A busy log can make room, where the oldest batch would need a write of its own.
-            if passes > 0 && self.space.unwritten_bytes < bytes_max / 4 * 3 && self.oldest_lingers()
-            {
-                passes -= 1;
-                self.cached.pass_over();
-            } else if self.evict().is_none() {
-                return;
+            let may_linger = self.space.unwritten_bytes < bytes_max / 4 * 3;
+            if !(passes > 0 && may_linger && self.oldest_lingers()) {
+                if self.evict().is_some() {
+                    continue;
+                }
+                // It may wait for a slow journal, which large batches bypass. They must not pile up
+                // behind it.
+                let written_bytes = self.cached_bytes.saturating_sub(self.space.unwritten_bytes);
+                if passes == 0 || written_bytes <= bytes_max.saturating_add(bytes_max / 4) {
+                    return;
+                }
             }
+            passes -= 1;
+            self.cached.pass_over();
         }
     }
 
