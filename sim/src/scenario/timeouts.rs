@@ -2,7 +2,7 @@
 //! it, while a user waits for minutes.
 //!
 //! Their clients are steady: one that died would hold up the others for longer than the run lasts.
-//! This has its own RNG stream, and changes only the values of keys.
+//! This has its own RNG stream, and comes last.
 
 use super::shape::Shape;
 use crate::chance::{Chance, Entity, Purpose};
@@ -34,8 +34,11 @@ const DEFAULTS: &[(&str, &str)] = &[
 ];
 
 /// A group in which one member stays and loses most assignments, while a busy one comes and goes.
-const MEMBERS: [&str; 2] =
-    ["rate = '15/s'\nloses = 60\nbackoff = '400ms'", "rate = '150/s'\nbackoff = '1ms'"];
+/// They are back quickly after a power loss.
+const MEMBERS: [&str; 2] = [
+    "rate = '40/s'\nloses = 50\nbackoff = '200ms'\ntimeout = '300ms'",
+    "rate = '400/s'\nbackoff = '1ms'\ntimeout = '300ms'",
+];
 
 fn table(text: &str) -> Table {
     text.parse().expect("the swarm draws TOML")
@@ -48,17 +51,19 @@ pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
     }
     let mut scenario = table(out);
     let Some(Value::Array(loads)) = scenario.get_mut("load") else { return };
+    let drawn = loads.len();
     // Single nodes are cheap, and have fewer causes for a delay.
-    if chance.odds(if shape.is_cluster() { 1 } else { 4 }, 4) {
-        let kind = *chance.pick(&["consumer_groups", "consumer_groups", "streams"]);
-        let own = if kind == "streams" { "" } else { *chance.pick(&["assignor = 'range'", ""]) };
-        for member in MEMBERS {
-            loads.push(table(&format!("kind = '{kind}'\ngroup = 6\n{member}\n{own}")).into());
-        }
+    if shape.is_small && chance.odds(if shape.is_cluster() { 1 } else { 4 }, 4) {
+        const RANGE: &str = "kind = 'consumer_groups'\nassignor = 'range'";
+        let kind =
+            chance.pick(&[RANGE, RANGE, RANGE, "kind = 'consumer_groups'", "kind = 'streams'"]);
+        loads.extend(
+            MEMBERS.map(|member| Value::from(table(&format!("{kind}\ngroup = 6\n{member}")))),
+        );
     }
-    for load in loads.iter_mut().filter_map(Value::as_table_mut) {
+    for (n, load) in loads.iter_mut().filter_map(Value::as_table_mut).enumerate() {
         let kind = load["kind"].as_str().unwrap_or_default().to_owned();
-        if APPLICATIONS.contains(&kind.as_str()) {
+        if n < drawn && APPLICATIONS.contains(&kind.as_str()) {
             load.insert("timeout".into(), "30s".into());
         }
         // Two processes that share an instance ID take turns only by their timeouts.

@@ -27,8 +27,6 @@ use sordini_wire::message::streams_group_heartbeat::{
 use sordini_wire::message::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use sordini_wire::primitive::{Str, Uuid};
 
-/// How long a member may stay behind. No timer is involved: its next heartbeat moves it on.
-const CATCH_UP: Nanos = 100 * MS;
 /// From this rebalance timeout on, a member counts as having Kafka's default, ms.
 const LONG_REBALANCE_MS: i32 = 60_000;
 const UNKNOWN_MEMBER: [i16; 2] = [25, 69];
@@ -70,9 +68,11 @@ struct Member {
     open_joins: u32,
     /// When anything about it last changed.
     changed_at: Nanos,
-    /// Whether another member has been told a later epoch since then.
-    is_overtaken: bool,
-    /// Its heartbeats since then in which it owed nothing.
+    /// When another member was first told a later epoch after that.
+    overtaken_at: Option<Nanos>,
+    /// The connection of its last heartbeat. The first on a new one only repeats what was lost.
+    conn: ConnId,
+    /// Its heartbeats since any of these, in which it owed nothing.
     beats: Tries,
 }
 
@@ -230,12 +230,14 @@ impl Groups {
         }
     }
 
-    pub fn on_exchange(&mut self, now: Nanos, exchange: &Exchange<'_>) {
+    /// Returns whether to look now: a member that is behind has not been moved on.
+    pub fn on_exchange(&mut self, now: Nanos, exchange: &Exchange<'_>) -> bool {
         let beat = Beat::of_consumer(exchange).or_else(|| Beat::of_share(exchange));
         if let Some(beat) = beat.or_else(|| Beat::of_streams(exchange)) {
             let group = self.all.entry(beat.group.clone()).or_default();
-            group.on_beat(beat, (exchange.request.at, now));
-        } else if let Some((q, r)) = exchange.bodies::<JoinGroupRequest, JoinGroupResponse>() {
+            return group.on_beat(beat, exchange.request, now);
+        }
+        if let Some((q, r)) = exchange.bodies::<JoinGroupRequest, JoinGroupResponse>() {
             let id = joiner(exchange.request, &q);
             let group = self.all.entry(q.group_id).or_default();
             group.changes += 1;
@@ -265,6 +267,7 @@ impl Groups {
                 group.classic.remove(&identity(instance, &left.member_id));
             }
         }
+        false
     }
 
     pub fn survey(&self, survey: &mut Survey<'_>, taps: &BTreeMap<ConnId, Tap>) {
@@ -285,8 +288,9 @@ impl Groups {
         for (name, group) in &self.all {
             let allowance = || delays.coordinator(world, name);
             for (id, member) in &group.members {
-                if member.is_overtaken && member.beats.is_recent(now) {
-                    let allowance = allowance().map(|own| Allowance { timers: CATCH_UP, ..own });
+                if member.overtaken_at.is_some() && member.beats.is_recent(now) {
+                    // No timer is involved: its next heartbeat moves it on.
+                    let allowance = allowance().map(|_| Allowance::default());
                     let party = Party::Member(name.clone(), id.clone());
                     survey.note(party, member.changed_at, allowance, member.beats);
                 }
@@ -315,16 +319,18 @@ impl Groups {
 }
 
 impl Group {
-    fn on_beat(&mut self, beat: Beat, (sent, now): (Nanos, Nanos)) {
+    fn on_beat(&mut self, beat: Beat, request: &Request, now: Nanos) -> bool {
+        let sent = request.at;
         let is_success = beat.code == 0 && beat.sent_epoch >= 0;
         for other in self.members.values_mut().filter(|_| is_success) {
-            if !other.is_overtaken && other.changed_at < sent && other.epoch < beat.epoch {
-                (other.is_overtaken, other.beats) = (true, Tries::default());
+            if other.overtaken_at.is_none() && other.changed_at < sent && other.epoch < beat.epoch {
+                (other.overtaken_at, other.beats) = (Some(now), Tries::default());
             }
         }
         let member = self.members.entry(beat.member.clone()).or_default();
         member.open_joins = member.open_joins.saturating_sub(u32::from(beat.sent_epoch == 0));
-        let mut has_changed = !is_success || beat.has_status;
+        let has_reconnected = std::mem::replace(&mut member.conn, request.conn) != request.conn;
+        let mut has_changed = !is_success || beat.has_status || has_reconnected;
         if is_success {
             has_changed |= std::mem::replace(&mut member.epoch, beat.epoch) != beat.epoch;
             has_changed |= update(&mut member.owned, beat.owned);
@@ -332,15 +338,19 @@ impl Group {
             has_changed |= update(&mut member.topics, beat.topics);
         }
         if !has_changed && member.owned.is_subset(&member.assigned) {
-            return member.beats.add(now);
+            if member.overtaken_at.is_none_or(|at| at < sent) {
+                member.beats.add(now);
+            }
+            return member.overtaken_at.is_some();
         }
-        (member.changed_at, member.is_overtaken, member.beats) = (now, false, Tries::default());
+        (member.changed_at, member.overtaken_at, member.beats) = (now, None, Tries::default());
         self.changes += 1;
         let is_gone =
             beat.code == 0 && beat.sent_epoch == -1 || UNKNOWN_MEMBER.contains(&beat.code);
         if is_gone && member.open_joins == 0 {
             self.members.remove(&beat.member);
         }
+        false
     }
 
     /// How many wanted partitions and active tasks no member has, if any.

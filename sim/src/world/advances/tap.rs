@@ -107,7 +107,7 @@ impl World {
             let exchange = Exchange { request: &request, response: frame.freeze() };
             is_due |= tap.fetches.on_exchange(self, &exchange);
             state.queues.on_exchange(self, &mut tap.shares, &exchange);
-            state.groups.on_exchange(self.now, &exchange);
+            is_due |= state.groups.on_exchange(self.now, &exchange);
             state.logs.on_exchange(&exchange);
             if let Some(client) = client {
                 state.clients.on_response(client, request);
