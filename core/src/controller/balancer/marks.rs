@@ -82,9 +82,11 @@ impl View<'_> {
         let members = verdicts.iter().filter(|(node, verdict)| !is_gone(**node, verdict));
         let (mut count, mut affected, mut racks) =
             (0, 0, BTreeMap::<String, (usize, usize)>::new());
-        for (_, verdict) in members {
+        for (node, verdict) in members {
+            let report = self.balancer.term.reports.of(*node);
             let is_down = verdict.down_ms.is_some();
             let is_ill = verdict.marks.trouble.is_some()
+                || report.is_some_and(|report| report.syncs.is_suspect())
                 || verdict.symptom.as_ref().is_some_and(|symptom| symptom.is_lasting);
             (count, affected) = (count + 1, affected + usize::from(is_down || is_ill));
             if let Some(rack) = &verdict.rack {

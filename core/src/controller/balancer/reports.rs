@@ -48,6 +48,8 @@ pub(super) struct Latency {
     pub is_lasting: bool,
     /// Whether the latest value is too high, however old it is.
     pub is_high: bool,
+    /// When it was last excessive, from being lasting until it has been normal for as long.
+    suspect_at: Option<Mono>,
 }
 
 impl Latency {
@@ -78,6 +80,15 @@ impl Latency {
         self.excessive_since = is_excessive.then_some(self.excessive_since.unwrap_or(at));
         self.is_lasting =
             self.excessive_since.is_some_and(|since| at.ms_since(since) >= lasting_ms);
+        self.suspect_at = self.suspect_at.filter(|at| is_fresh(*at));
+        if self.is_lasting || is_excessive && self.suspect_at.is_some() {
+            self.suspect_at = Some(at);
+        }
+    }
+
+    /// Unlike `is_lasting`, this outlasts a single good report.
+    pub fn is_suspect(&self) -> bool {
+        self.suspect_at.is_some()
     }
 }
 
