@@ -86,7 +86,11 @@ fn a_lost_node_is_replaced_as_explained_once_the_pause_ends() {
 #[test]
 fn a_secured_cluster_reports_a_starved_node_and_demotes_another_while_one_is_down() {
     let mut cluster = SecuredCluster::found(|_, _| QUICK.map(str::to_owned).into());
-    cluster.ok(1, "topic create t --partitions 3 --replicas 3", "");
+    cluster.ok(1, "topic create t --partitions 6 --replicas 3", "");
+    until("a plan that names the topic", || {
+        let plan = parsed(&cluster.run(2, "cluster balance explain --add 1 --json", ""));
+        items(&plan["moves"]).iter().any(|one| one["topic"] == "t")
+    });
     let has = |issues: &Value, node: i32, kinds: &[&str]| {
         items(issues).iter().any(|i| i["node"] == node && kinds.iter().any(|k| i["kind"] == *k))
     };

@@ -77,7 +77,15 @@ impl<'a> Rights<'a> {
         })
     }
 
-    /// The same for an operation that lets the asker act as `owner`. If that is a super user,
+    /// Whether a topic may be named in one of Sordini's tagged fields. An API's row has only the
+    /// ACLs of Kafka's own fields, so it is not consulted.
+    pub(crate) fn may_name_topic(&self, name: &str) -> bool {
+        self.0.is_none_or(|Checked { authorizer, acls, asker }| {
+            authorizer.allows(acls, asker, Operation::Describe, Kind::Topic, name)
+        })
+    }
+
+    /// As `may`, for an operation that lets the asker act as `owner`. If that is a super user,
     /// `allow.everyone.if.no.acl.found` does not apply, since it would void every ACL.
     pub(crate) fn may_for(
         &self,

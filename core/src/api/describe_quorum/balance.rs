@@ -1,7 +1,6 @@
 //! The questions of `sordini cluster balance`. Topics that the caller may not describe are shown
 //! without their names.
 
-use crate::acl::{Kind, Operation};
 use crate::api::refusal::Refusal;
 use crate::api::{Stop, needs_controller};
 use crate::base::balance::{BalanceReply, BalanceRequest, Blocked, Move};
@@ -31,8 +30,8 @@ pub(super) fn handle(
     };
     Ok(Served::now(match reply {
         Ok(mut reply) => {
-            let rights = node.rights(ctx).quiet();
-            hide(&mut reply, |topic| !rights.may(Operation::Describe, Kind::Topic, topic));
+            let rights = node.rights(ctx);
+            hide(&mut reply, |topic| !rights.may_name_topic(topic));
             DescribeQuorumResponse { unknown_tags: reply.to_tags(), ..Default::default() }
         }
         Err(why) => DescribeQuorumResponse {
