@@ -179,6 +179,9 @@ pub fn decommission(args: &DecommissionArgs) -> Result<()> {
         count(stuck as u64, "partition")
     );
     plan::show(&survey, &moves, &args.moves)?;
+    if let Err(error) = advice::warn_of_space(&mut cluster, timeout, node) {
+        eprintln!("warning: cannot tell whether the other nodes have the space: {error:#}");
+    }
     if args.moves.dry_run {
         return Ok(());
     }

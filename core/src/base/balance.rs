@@ -319,6 +319,15 @@ pub struct Blocked {
     pub detail: String,
 }
 
+impl Blocked {
+    /// Whether it stays until an operator acts. A pin counts where it endangers records.
+    pub fn needs_operator(&self) -> bool {
+        self.obstacle.needs_operator()
+            || self.obstacle == Obstacle::Pinned
+                && matches!(self.goal, Goal::Replication | Goal::DiskSpace)
+    }
+}
+
 /// What the controller would do now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]

@@ -211,7 +211,11 @@ impl Controller {
         let had_throttled = std::mem::take(&mut self.resizing.has_throttled);
         metadata.configs(&resource).get(MOVE_RATE)?;
         let mut partitions = metadata.topics().flat_map(|topic| &topic.partitions);
-        self.resizing.has_throttled = partitions.any(|partition| !partition.target.is_empty())
+        let is_throttled = |partition: &Partition| {
+            !partition.target.is_empty()
+                && metadata.balance().reason(partition.log).goal().is_none()
+        };
+        self.resizing.has_throttled = partitions.any(is_throttled)
             || metadata.nodes().keys().any(|node| metadata.is_leaving(*node));
         (had_throttled && !self.resizing.has_throttled)
             .then(|| MetadataRecord::ConfigRemoved { resource, key: MOVE_RATE.to_owned() })

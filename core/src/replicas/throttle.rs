@@ -158,8 +158,9 @@ impl Throttle {
         let all = [
             (Limit::Leader, config.throttled_leaders.contains(index, replica.me().node)),
             (Limit::Follower(to.node), config.throttled_followers.contains(index, to.node)),
-            (Limit::MovesOut, is_move),
-            (Limit::MovesIn(to.node), is_move),
+            // An operator's throttle must not hold up a repair.
+            (Limit::MovesOut, is_move && !is_balancing),
+            (Limit::MovesIn(to.node), is_move && !is_balancing),
             (Limit::BalanceOut, is_balancing),
             (Limit::BalanceIn(to.node), is_balancing),
         ];

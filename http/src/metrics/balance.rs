@@ -48,7 +48,7 @@ pub(super) fn write(text: &mut Text, status: &BalanceStatus) {
     let name = "sordini_balance_blocked";
     text.family(name, "gauge", "Partitions and nodes for which a goal needs an operator.");
     for goal in Goal::ALL {
-        let all = status.blocked.iter().filter(|b| b.goal == *goal && b.obstacle.needs_operator());
+        let all = status.blocked.iter().filter(|b| b.goal == *goal && b.needs_operator());
         text.sample(name, &[("goal", &goal.name())], all.map(|one| one.count).sum::<u64>());
     }
     nodes(text, &status.nodes);

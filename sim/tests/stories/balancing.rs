@@ -319,6 +319,24 @@ fn rack_spread_returns_with_its_rack_but_an_operator_wins() {
 }
 
 #[test]
+fn a_reassignment_to_a_lost_node_is_reported_and_its_throttle_delays_no_repair() {
+    let mut cluster = Nodes::<4>::quick().start_all();
+    cluster.add_topic("t", &[0, 1, 2]);
+    cluster.add_topic("u", &[0, 1, 3]);
+    cluster.fill("u", 8);
+    cluster.kill(&[3]);
+    let partitions =
+        vec![ReassignablePartition { replicas: Some(vec![0, 1, 3]), ..Default::default() }];
+    let topics = vec![ReassignableTopic { name: "t".into(), partitions, ..Default::default() }];
+    let request = AlterPartitionReassignmentsRequest { topics, ..Default::default() };
+    let _: AlterPartitionReassignmentsResponse = cluster.ask(0, &request, 0);
+    cluster.set(Resource::broker(None), "reassignment.throttled.rate", "1024");
+    cluster.until("u is repaired", 15_000, |cluster| cluster.replicas("u") == [0, 1, 2]);
+    assert!(cluster.obstacles().contains(&(Goal::Replication, Obstacle::Pinned)));
+    assert!(cluster.warnings.iter().any(|what| what.contains("reassignment cancel")));
+}
+
+#[test]
 fn no_decommission_or_new_topic_overfills_a_disk() {
     const SIZE: u64 = 20_000_000;
     let mut cluster = Nodes::<3>::quick();

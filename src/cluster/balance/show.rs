@@ -174,9 +174,9 @@ pub fn obstacle(one: &Blocked) -> String {
 
 fn blocked(all: &[Blocked]) -> String {
     let mut all = Vec::from_iter(all);
-    all.sort_by_key(|one| !one.obstacle.needs_operator());
+    all.sort_by_key(|one| !one.needs_operator());
     let row = |one: &&Blocked| {
-        let state = if one.obstacle.needs_operator() { "blocked" } else { "deferred" };
+        let state = if one.needs_operator() { "blocked" } else { "deferred" };
         vec![one.goal.name().replace('_', " "), state.to_owned(), obstacle(one)]
     };
     let rows = Vec::from_iter(all.iter().take(NAMED_MAX).map(row));

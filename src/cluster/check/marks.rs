@@ -35,7 +35,7 @@ fn judge(status: &BalanceStatus) -> Issues {
                        resume` ends that";
         warnings.push(Issue::new("balance_paused", message.into()));
     }
-    for one in status.blocked.iter().filter(|one| one.obstacle.needs_operator()) {
+    for one in status.blocked.iter().filter(|one| one.needs_operator()) {
         let message = format!("balancing is blocked: {}", show::obstacle(one));
         warnings.push(Issue { node: one.node, ..Issue::new("balance_blocked", message) });
     }

@@ -6,7 +6,9 @@ use crate::output::{count, visible};
 use anyhow::Result;
 use clap::ValueEnum;
 use sordini_client::Cluster;
-use sordini_client::admin::balance::{self, Goal, Mode, NodeLoad, Plan, Unsupported, WhatIf};
+use sordini_client::admin::balance::{
+    self, Goal, Mode, NodeLoad, Obstacle, Plan, Unsupported, WhatIf,
+};
 use sordini_core::metadata::NodeId;
 use sordini_core::metadata::placement::planner::{self, Layout, Role, Scope};
 use std::collections::BTreeMap;
@@ -60,6 +62,22 @@ pub fn plan(
     }
     let moves = targets.into_iter().map(|(at, to)| survey.move_of(at, to));
     Ok(moves.filter(|one| one.from != one.to).collect())
+}
+
+/// Warns if the other nodes lack the space for a node's replicas, since the controller then waits.
+pub fn warn_of_space(cluster: &mut Cluster, timeout: Duration, node: NodeId) -> Result<()> {
+    let mut what_if = WhatIf::default();
+    what_if.without = vec![node.0];
+    let plan = match command::plan(cluster, timeout, &what_if) {
+        Err(error) if error.is::<Unsupported>() => return Ok(()),
+        plan => plan?,
+    };
+    let own = plan.blocked.iter().filter(|one| one.node == Some(node.0));
+    for one in own.filter(|one| (one.goal, one.obstacle) == (Goal::Replication, Obstacle::NoSpace))
+    {
+        eprintln!("warning: the decommission will wait for {}", visible(&show::obstacle(one)));
+    }
+    Ok(())
 }
 
 /// Adds the moves that even out counts, within the controller's rules for marks and disks.

@@ -44,7 +44,7 @@ fn moved(one: &Move) -> Value {
 fn blocked(one: &Blocked) -> Value {
     json!({
         "goal": one.goal.name(), "obstacle": one.obstacle.name(),
-        "needs_operator": one.obstacle.needs_operator(), "node": one.node,
+        "needs_operator": one.needs_operator(), "node": one.node,
         "partition": text(&one.partition), "count": one.count, "detail": one.detail,
     })
 }

@@ -180,7 +180,7 @@ impl Controller {
         let acts = config.pursues(Goal::DiskSpace) && !config.is_paused;
         moves.momentum = if acts { outcome.momentum } else { Momentum::default() };
         let before = std::mem::take(&mut moves.warned);
-        for one in blocked.iter().filter(|one| one.obstacle.needs_operator()) {
+        for one in blocked.iter().filter(|one| one.needs_operator()) {
             // A decommission has warnings of its own, but for a lack of space.
             let is_leaving = one.node.is_some_and(|node| self.proposed.is_leaving(NodeId(node)));
             let key = (one.goal, one.obstacle, one.node);

@@ -64,16 +64,22 @@ pub(super) fn obstacle(
              down, marked or cordoned. Start, uncordon or add a node"
         ),
         (Goal::Leaders, Obstacle::NoNode) => {
-            format!("node {id} is demoted, but no other replica may lead. Add a replica")
+            format!(
+                "node {id} is demoted, but no other replica may lead. Add a replica, or cancel a \
+                 demotion"
+            )
         }
         (_, Obstacle::NoNode) => "the nodes of the better racks are cordoned or marked".into(),
         (Goal::Replication, Obstacle::NoSpace) => {
             format!(
-                "the replicas of node {id} would fill every other node above {limit} %. {space}"
+                "the replicas of node {id} would fill every other node above {limit} % or into its \
+                 reserve. {space}"
             )
         }
         (Goal::DiskSpace, Obstacle::NoSpace) => {
-            format!("node {id} is or would be over {limit} % full, and nothing can move. {space}")
+            format!(
+                "node {id} is or would be over {limit} % full, and nothing more can move. {space}"
+            )
         }
         (_, Obstacle::NoSpace) => format!("the better nodes would be over {limit} % full. {space}"),
         (_, Obstacle::NoLeader) => {
@@ -101,11 +107,21 @@ pub(super) fn obstacle(
                 "one partition exceeds the share of node {id}. Add partitions, or change the keys"
             )
         }
-        (_, Obstacle::NoRack) => "no replica is in the topic's leader.racks. Reassign one".into(),
+        (_, Obstacle::NoRack) => {
+            "no replica is in the topic's leader.racks. Check the names, or reassign one".into()
+        }
         (Goal::Replication, Obstacle::Disabled) => {
             format!("node {id} is never replaced, since dead.broker.replacement.ms is -1")
         }
         (_, Obstacle::Disabled) => "auto.leader.rebalance.enable is false".into(),
+        (Goal::Replication, Obstacle::Pinned) => format!(
+            "node {id} keeps its replica, since a reassignment waits for it or the partition is \
+             pinned. Run `sordini reassignment cancel`, or unset balance=false"
+        ),
+        (Goal::DiskSpace, Obstacle::Pinned) => format!(
+            "node {id} is over {limit} % full, but its partitions are pinned by balance=false or \
+             a recent reassignment. Free space, or reassign some"
+        ),
         (_, Obstacle::Pinned) => "pinned by balance=false or by an operator's reassignment".into(),
         (Goal::Racks, Obstacle::Waiting) => {
             format!("the better rack has not been healthy for {}", duration(config.cooldown_ms))
