@@ -26,9 +26,9 @@ from launcher import Processes, reserve_address
 from soak.security import secured
 
 NODES = (1, 2, 3, 4, 5)
-TOPIC, PARTITIONS = "skewed", 20
+TOPIC, PARTITIONS = "skewed", 40
 # The traffic of a hot partition, as a multiple of another's; and that other's, in bytes per second.
-HEAT, UNIT = 4, 15_000
+HEAT, UNIT = 3, 9_000
 COOLDOWN = 6
 SETTINGS = [
     "balance.mode=full",
@@ -36,7 +36,7 @@ SETTINGS = [
     "balance.node.timeout.ms=15000",
     f"balance.cooldown.ms={COOLDOWN * 1000}",
     "balance.window.ms=10000",
-    # Below a node's share of the bytes, and above the requests of `watch`.
+    # Below a node's share of the bytes, and above most requests of `watch`.
     "balance.min.rate=70000",
     # The nodes share a file system, which others may have filled.
     "balance.disk.max.percent=100",
