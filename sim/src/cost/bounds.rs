@@ -119,8 +119,8 @@ bounds! {
     "beyond that limit, a request that would add to them waits";
 
     RemoteCache "memory of the store's cache",
-    Rule::Always("remote_cache_bytes, and twice the largest download"),
-    "a block that is larger than the cache gets all of it";
+    Rule::Always("remote_cache_bytes, twice the largest download, and 32 KiB"),
+    "a block that is larger than the cache gets all of it, and eight footers always stay";
 }
 
 impl Rule {

@@ -253,7 +253,7 @@ impl World {
         let cached = core.remote_cache_bytes();
         // Memory is reserved before the download, which may never complete.
         let block = meter.largest_download.max(self.scenario.limits.chunk_block_bytes as u64);
-        let allowed = self.scenario.limits.remote_cache_bytes + 2 * block;
+        let allowed = self.scenario.limits.remote_cache_bytes + 2 * block + (32 << 10);
         meter.observe(Measure::RemoteCache, cached, allowed, scene);
     }
 
