@@ -118,6 +118,27 @@ fn a_secured_cluster_reports_a_starved_node_and_demotes_another_while_one_is_dow
 }
 
 #[test]
+fn a_rebalance_by_count_obeys_the_keys_of_topics() {
+    let (dir, layout) = (scratch(), Layout::new(2));
+    let args = [&QUICK[..], &["--set", "broker.rack=a", "--set", "balance.mode=advise"]].concat();
+    let _nodes = start_all(1..=2, |id| layout.start(id, dir.path(), &args));
+    let brokers = layout.brokers();
+    let run = |words: &str| sordini(words.split(' ').chain(["--broker", &brokers]), "");
+    let ok = |words: &str| until(words, || run(words).status.success());
+    for (topic, key) in
+        [("free", "balance=true"), ("fixed", "balance=false"), ("racked", "leader.racks=a")]
+    {
+        ok(&format!("topic create {topic} --partitions 2 --replicas 2 --config {key}"));
+        ok(&format!("reassignment start {topic}-0=1,2 {topic}-1=1,2"));
+    }
+    until("a plan that moves only the free topic", || {
+        let plan = parsed(&run("cluster rebalance --dry-run --json"));
+        !items(&plan["moves"]).is_empty()
+            && items(&plan["moves"]).iter().all(|one| one["topic"] == "free")
+    });
+}
+
+#[test]
 fn a_cluster_without_a_balancer_says_why_and_is_still_checked() {
     let (dir, layout) = (scratch(), Layout::new(2));
     let single = Broker::start(&dir.path().join("single"), &[]);

@@ -1,17 +1,20 @@
 //! The plan of `rebalance`: the controller's own, and even counts where that leaves room.
 
-use super::survey::{Move, Survey};
+use super::survey::{Move, Partition, Survey};
 use crate::cluster::balance::{self as command, show};
 use crate::output::{count, visible};
 use anyhow::Result;
 use clap::ValueEnum;
 use sordini_client::Cluster;
 use sordini_client::admin::balance::{
-    self, Goal, Mode, NodeLoad, Obstacle, Plan, Unsupported, WhatIf,
+    self, Blocked, Goal, Mode, NodeLoad, Obstacle, Plan, Unsupported, WhatIf,
 };
-use sordini_core::metadata::NodeId;
+use sordini_core::config::balance::{LEADER_RACKS, TOPIC_BALANCE};
 use sordini_core::metadata::placement::planner::{self, Layout, Role, Scope};
-use std::collections::BTreeMap;
+use sordini_core::metadata::{NodeId, ResourceKind};
+use sordini_wire::message::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use sordini_wire::primitive::Str;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// What a rebalance evens out.
@@ -25,6 +28,13 @@ pub enum Measure {
 
 /// The new replicas of partitions, by their index in the survey.
 type Targets = BTreeMap<usize, Vec<NodeId>>;
+
+/// The topics with `balance=false`, and those whose leaders `leader.racks` places.
+#[derive(Default)]
+struct TopicRules {
+    pinned: BTreeSet<Str>,
+    keep_leaders: BTreeSet<Str>,
+}
 
 /// The moves of a rebalance. A cluster without a balancer can only be counted.
 pub fn plan(
@@ -44,7 +54,9 @@ pub fn plan(
     what_if.all_goals = by == Measure::Load;
     let plan = command::plan(cluster, timeout, &what_if)?;
     let is_wanted = |goal: Goal| by == Measure::Load || goal < Goal::LeaderLoad;
-    for one in plan.blocked.iter().filter(|one| is_wanted(one.goal)) {
+    // A day's pin does not bind the operator.
+    let binds = |one: &&Blocked| by == Measure::Load || one.obstacle != Obstacle::Pinned;
+    for one in plan.blocked.iter().filter(|one| is_wanted(one.goal)).filter(binds) {
         eprintln!("left out: {}", visible(&show::obstacle(one)));
     }
     if plan.omitted > 0 {
@@ -58,7 +70,8 @@ pub fn plan(
         targets.extend(at.map(|at| (*at, one.to.iter().copied().map(NodeId).collect())));
     }
     if by == Measure::Count {
-        even_out(survey, &plan, status.disk_max_percent, &mut targets);
+        let rules = cluster.with_retries(timeout, |cluster| topic_rules(cluster, survey))?;
+        even_out(survey, (&plan, &rules), status.disk_max_percent, &mut targets);
     }
     let moves = targets.into_iter().map(|(at, to)| survey.move_of(at, to));
     Ok(moves.filter(|one| one.from != one.to).collect())
@@ -80,8 +93,37 @@ pub fn warn_of_space(cluster: &mut Cluster, timeout: Duration, node: NodeId) -> 
     Ok(())
 }
 
-/// Adds the moves that even out counts, within the controller's rules for marks and disks.
-fn even_out(survey: &Survey, plan: &Plan, percent_max: u64, targets: &mut Targets) {
+/// What the topics' configs forbid. Those that the user may not describe forbid nothing.
+fn topic_rules(cluster: &mut Cluster, survey: &Survey) -> Result<TopicRules> {
+    let resource = |all: &[Partition]| DescribeConfigsResource {
+        resource_type: ResourceKind::Topic.code(),
+        resource_name: all[0].topic.clone(),
+        configuration_keys: Some(vec![TOPIC_BALANCE.into(), LEADER_RACKS.into()]),
+        ..Default::default()
+    };
+    let resources = survey.partitions.chunk_by(|a, b| a.topic == b.topic).map(resource).collect();
+    let request = DescribeConfigsRequest { resources, ..Default::default() };
+    let mut rules = TopicRules::default();
+    for topic in cluster.call_controller(&request)?.results {
+        for config in &topic.configs {
+            let value = config.value.as_deref().unwrap_or_default().trim();
+            if config.name == *TOPIC_BALANCE && value.eq_ignore_ascii_case("false") {
+                rules.pinned.insert(topic.resource_name.clone());
+            } else if config.name == *LEADER_RACKS && !value.is_empty() {
+                rules.keep_leaders.insert(topic.resource_name.clone());
+            }
+        }
+    }
+    Ok(rules)
+}
+
+/// Adds the moves that even out counts, within the controller's rules for topics, marks and disks.
+fn even_out(
+    survey: &Survey,
+    (plan, rules): (&Plan, &TopicRules),
+    percent_max: u64,
+    targets: &mut Targets,
+) {
     let mut loads = BTreeMap::from_iter(plan.before.iter().map(|load| (load.node, load.clone())));
     let mut nodes = survey.nodes.clone();
     for node in nodes.iter_mut().filter(|node| node.role == Role::Open) {
@@ -90,13 +132,25 @@ fn even_out(survey: &Survey, plan: &Plan, percent_max: u64, targets: &mut Target
         }
     }
     let mut layouts: Vec<Layout> = survey.partitions.iter().map(|p| p.layout.clone()).collect();
+    for (layout, partition) in layouts.iter_mut().zip(&survey.partitions) {
+        layout.is_pinned |= rules.pinned.contains(&partition.topic);
+    }
     for (at, to) in targets.iter() {
         (layouts[*at].replicas, layouts[*at].is_pinned) = (to.clone(), true);
         reserve(&mut loads, &survey.move_of(*at, to.clone()));
     }
     let mut overfilling = 0;
     for (at, to) in planner::plan(&nodes, &layouts, Scope::Rebalance) {
-        let one = survey.move_of(at, to);
+        let mut one = survey.move_of(at, to);
+        if rules.keep_leaders.contains(&one.topic) {
+            let Some(leader) = one.to.iter().position(|node| *node == one.from[0]) else {
+                continue;
+            };
+            one.to[..=leader].rotate_right(1);
+            if one.added().next().is_none() {
+                continue;
+            }
+        }
         // A marked node would not take the leadership.
         let first = loads.get(&one.to[0].0).filter(|_| one.added().next().is_none());
         if first.is_some_and(is_marked) {
