@@ -28,7 +28,8 @@ from soak.security import secured
 NODES = (1, 2, 3, 4, 5)
 TOPIC, PARTITIONS = "skewed", 40
 # The traffic of a hot partition, as a multiple of another's; and that other's, in bytes per second.
-HEAT, UNIT = 3, 9_000
+# It dwarfs the traffic of `watch`, which the balancer counts and this script does not.
+HEAT, UNIT = 3, 20_000
 COOLDOWN = 6
 SETTINGS = [
     "balance.mode=full",
@@ -36,8 +37,8 @@ SETTINGS = [
     "balance.node.timeout.ms=15000",
     f"balance.cooldown.ms={COOLDOWN * 1000}",
     "balance.window.ms=10000",
-    # Below a node's share of the bytes, and above most requests of `watch`.
-    "balance.min.rate=70000",
+    # Below a node's share of the bytes, and above the requests of `watch`.
+    "balance.min.rate=150000",
     # The nodes share a file system, which others may have filled.
     "balance.disk.max.percent=100",
     "offsets.topic.num.partitions=3",
@@ -73,7 +74,7 @@ class Cluster:
         done = subprocess.run(command, check=check, capture_output=True, text=True, timeout=600)
         return done.stdout
 
-    def ask(self, *words: str) -> Any:
+    def ask(self, *words: str) -> Any:  # noqa: ANN401 (an object or an array of JSON)
         return json.loads(self.run(*words, "--json"))
 
     def partitions(self) -> list[dict[str, Any]]:
@@ -241,8 +242,10 @@ def trial(cluster: Cluster) -> None:
             lose_the_controller(cluster)
         finally:
             watch.send_signal(signal.SIGINT)
-            print(watch.communicate(timeout=PATIENCE)[0], end="", flush=True)
-    if watch.returncode:
+            verdict = watch.communicate(timeout=PATIENCE)[0]
+            print(verdict, end="", flush=True)
+    # Ctrl-C is its exit code unless a check has failed.
+    if watch.returncode != 128 + signal.SIGINT or "all stored once and in order" not in verdict:
         raise RuntimeError(f"sordini watch exited with {watch.returncode}")
     if any(len(one["replicas"]) != 3 for one in cluster.partitions()):
         raise RuntimeError(f"a partition lacks replicas: {cluster.partitions()}")
