@@ -218,8 +218,11 @@ impl World {
             (Transfer::Read(log), Ok(DiskOk::Bytes(bytes))) => {
                 self.count_read(node, log, bytes.len() as u64);
             }
-            (Transfer::Segment { name, len, .. }, Ok(_)) if name.round() > 0 => {
-                totals[Count::Cleaned] += len;
+            (Transfer::Segment { log, name, len, .. }, Ok(_)) if name.round() > 0 => {
+                // In other logs, only a repair rewrites segments.
+                let is_compacted = self.is_compacted(node, log);
+                let count = if is_compacted { Count::Cleaned } else { Count::DiskWritten };
+                self.meter.totals[count] += len;
                 self.meter.idle.cleaned_at = self.now;
             }
             (Transfer::Segment { log, name, len, end }, Ok(_)) => {
