@@ -140,7 +140,7 @@ function sections({ status, plan, history }, isWhatIf) {
  * @param {number} limit of the disks, in percent
  */
 function loads(before, after, limit) {
-  /** @type {(format: (one: Load) => string) => (one: Load) => Child} */
+  /** @type {(format: (one: Load) => string) => (one: Load) => string | undefined} */
   const planned = (format) => (one) => {
     const [now, later] = [one, after.find(({ node }) => node === one.node) ?? one].map(format);
     return now === later ? now : `${now}\u00a0→\u00a0${later}`;
