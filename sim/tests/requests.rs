@@ -10,7 +10,7 @@ use std::sync::Arc;
 fn constant_fields(load: &'static str) -> Vec<String> {
     let row = sordini_sim::load::LOADS.iter().find(|row| row.name == load).expect("a load");
     let (mut all, mut constant) = (Said::default(), Vec::new());
-    for seed in 0..12 {
+    for seed in 0..48 {
         let mut chance = sordini_sim::chance::Chance::new(seed, 0);
         let own = (row.draw)(&mut chance);
         let text = format!(

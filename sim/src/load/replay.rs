@@ -20,6 +20,7 @@ pub const ROW: Row = Row {
     parameters: &[
         ("wait", "\"5ms\"", "fetch.max.wait.ms while faults strike"),
         ("session", "true", "use fetch sessions while faults strike"),
+        super::RECONNECTS,
         ("partitions", "4", "partitions of the measured history"),
         ("batches", "24", "its batches, of up to 32 kB"),
         ("fetch_bytes", "1048576", "max.partition.fetch.bytes"),

@@ -153,7 +153,7 @@ fn a_small_response_to_a_wide_fetch_is_paced_from_its_request() {
     rig.send(&FetchRequest { max_wait_ms: 0, ..request.clone() }, FETCH);
     assert_eq!(with_records(&mut rig), Some(1), "the client does not wait");
 
-    produce_beside(&mut rig, "t2");
+    assert_eq!(rig.produce("t2", batch(Codec::None, 1, b"value")), 0);
     request.topics[2].partitions[0].partition_max_bytes = 1;
     rig.send(&request, FETCH);
     assert_eq!(with_records(&mut rig), Some(1), "the client is behind");
