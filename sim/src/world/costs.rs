@@ -306,8 +306,13 @@ impl World {
         let (unsent, size) = (replica.unsent, stored.max(replica.appended).max(len));
         // A chunk, a tail, a client and each follower may have a read in flight.
         let readers = 2 + self.nodes.len() as u64;
-        let (measure, times) =
-            if self.lively { (Measure::Rereads, 100) } else { (Measure::LoneRereads, readers) };
+        // A replica that repairs a segment asks for each corrupt range by itself.
+        let has_many_readers = self.lively || self.has_corrupt_disk();
+        let (measure, times) = if has_many_readers {
+            (Measure::Rereads, 100)
+        } else {
+            (Measure::LoneRereads, readers)
+        };
         let scene = Scene { at: self.now, node: Some(node), log: Some(log) };
         self.meter.observe(measure, unsent, times * (size + LOG_BYTES_MORE), scene);
     }

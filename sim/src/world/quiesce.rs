@@ -88,7 +88,8 @@ impl World {
             let is_cleaner = |party: &Party| matches!(party, Party::Cleaner(_));
             if self.now + QUIET > end && self.is_awaited(rest_ends - NEXT_CLEANING, is_cleaner) {
                 end = self.now + QUIET;
-                last = last.max(limit.min(end));
+                // Its result is still to be written.
+                last = last.max(limit.min(end + patience));
             }
             // A throttled cleaner with a small key map needs many passes, each of which advances.
             if end > last || self.now >= sampled_at + SECOND {
