@@ -14,7 +14,7 @@ const LAYERS: [(&str, bool); 9] = [
     ),
     ("replicas", false),
     ("admission controller", false),
-    ("coordinator delivery maintenance read", false),
+    ("coordinator delivery maintenance mirror read", false),
     ("node", false),
     ("api", false),
     ("report shard snapshot trace", true),

@@ -72,6 +72,9 @@ pub struct Limits {
     /// Bytes of large Produce requests that are being received or wait for room. Beyond it,
     /// connections take turns.
     pub intake_bytes_max: u64,
+    /// How often a mirror copies offsets and surveys its source, ms. Its other timers are
+    /// multiples and fractions of this.
+    pub mirror_interval_ms: u64,
 }
 
 /// What a fresh broker uses.
@@ -113,6 +116,7 @@ pub const DEFAULT: Limits = Limits {
     // Below the 16 MiB at which a connection drops messages.
     replication_bytes_max: 8 << 20,
     intake_bytes_max: 60 << 20,
+    mirror_interval_ms: 5000,
 };
 
 impl Default for Limits {

@@ -12,6 +12,7 @@ mod dynamic;
 mod lending;
 mod lifecycle;
 mod metadata;
+mod mirrors;
 mod peers;
 mod replication;
 mod shares;
@@ -37,6 +38,7 @@ use crate::delivery::Deliveries;
 use crate::fetch::ReadError;
 use crate::limits::Limits;
 use crate::maintenance::Maintenance;
+use crate::mirror::{Mirrors, Port};
 use crate::peers::Peers;
 use crate::peers::listeners::Listeners;
 use crate::read::Reads;
@@ -74,6 +76,8 @@ pub struct Node {
     maintenance: Maintenance,
     pub(crate) reads: Reads,
     pub(crate) deliveries: Deliveries,
+    mirrors: Mirrors,
+    source_port: Port,
     settings: DynamicSettings,
     batch_sizes: BatchSizes,
     /// When the next tick of the cluster is due.
@@ -104,6 +108,8 @@ impl Node {
             maintenance: Maintenance::default(),
             reads: Reads::default(),
             deliveries: Deliveries::default(),
+            mirrors: Mirrors::default(),
+            source_port: Port::default(),
             settings: DynamicSettings::default(),
             batch_sizes: BatchSizes::default(),
             tick_at: Mono::default(),
@@ -214,6 +220,10 @@ impl Node {
                 let (Lent { deliveries, replicas, .. }, mut cx) = self.lend(ctx);
                 deliveries.on_read(replicas, &mut cx, number, result)
             }
+            Ticket::Mirror(log, number) => {
+                let (mirrors, _, mut env) = self.lend_mirrors(ctx);
+                mirrors.on_read(&mut env, log, number, result)
+            }
             Ticket::Cut => {
                 let (Lent { tiering, replicas, .. }, mut cx) = self.lend(ctx);
                 tiering.cuts.on_disk(replicas, &mut cx, result)
@@ -315,6 +325,7 @@ impl Node {
             self.receive(ctx, inbound);
         }
         self.flush_tiering(ctx);
+        self.flush_mirrors(ctx);
         let (Lent { reads, replicas, .. }, mut cx) = self.lend(ctx);
         reads.retry_fetches(replicas, &mut cx);
         self.flush_shares(ctx);
@@ -340,6 +351,7 @@ impl Node {
             self.coordinators.deadline(),
             self.coordinators.has_share_messages().then_some(Mono::default()),
             self.deliveries.deadline(),
+            self.source_port.deadline(),
             self.replicas.store_tasks.deadline(),
             self.replicas.remote_cache.deadline(),
             self.maintenance.tiering.deadline(&self.replicas, &self.local),

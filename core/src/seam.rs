@@ -5,6 +5,7 @@
 //! what is listed on this page, and nothing else, so that order, half-open connections, bad framing and
 //! lost completions are inside the simulation.
 
+pub mod source;
 pub mod store;
 
 pub use crate::auth::confidence::{Hidden, Outcomes};
@@ -19,6 +20,7 @@ pub use sordini_log::disk::{Done, FileName};
 pub use sordini_log::{Generation, LogId, Mono, Now, Offset, Wall};
 pub use sordini_raft::NodeId;
 use sordini_wire::batch::Batch;
+use source::{SourceCompletion, SourceOp};
 use std::fmt;
 use std::net::SocketAddr;
 use store::{StoreCompletion, StoreOp};
@@ -80,6 +82,8 @@ pub enum Event {
     Disk(Completion),
     /// The object store has responded.
     Store(Box<StoreCompletion>),
+    /// A mirror's source has responded, or its credentials were read or stored.
+    Source(Box<SourceCompletion>),
     /// A [`Job::Check`] is done: the batch as its log is to have it.
     Checked { log: LogId, number: u32, result: Result<Batch, Unfit> },
     /// A [`Job::Compact`] is done.
@@ -299,6 +303,8 @@ pub struct Outbox {
     pub jobs: Vec<Job>,
     /// For the object store.
     pub store: Vec<StoreOp>,
+    /// For the sources of mirrors.
+    pub source: Vec<SourceOp>,
     /// For whoever watches.
     pub facts: Vec<Fact>,
 }
@@ -353,7 +359,7 @@ pub struct Adapters<'a, N, D, W> {
 ///
 /// Facts stay in `out` for the caller, who must look for [`Fact::Fatal`] *before* the effects of
 /// this turn reach anybody: on a fatal fact nothing is submitted and false comes back. Requests to the
-/// object store stay there too, since only some callers have one.
+/// object store and to sources stay there too, since only some callers have one.
 pub fn turn<M: Machine>(
     machine: &mut M,
     now: Now,
@@ -371,6 +377,7 @@ pub fn turn<M: Machine>(
         out.net.clear();
         out.jobs.clear();
         out.store.clear();
+        out.source.clear();
         return false;
     }
     // The disk works while responses are sent, unless it may block this thread.
@@ -400,5 +407,5 @@ const _: () = {
     assert!(size_of::<Body>() <= 208);
     assert!(size_of::<NetOp>() <= 216);
     assert!(size_of::<Fact>() <= 40);
-    assert!(size_of::<Outbox>() <= 120);
+    assert!(size_of::<Outbox>() <= 144);
 };

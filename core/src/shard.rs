@@ -596,6 +596,7 @@ impl Machine for Shard {
             Event::Compacted { number, output } => self.node.compacted(&mut ctx, number, output),
             Event::Tick => self.node.tick(&mut ctx),
             Event::Store(completion) => self.node.on_store(&mut ctx, *completion),
+            Event::Source(completion) => self.node.on_source(now.mono, *completion),
             Event::Checkpoint => self.node.want_checkpoint(),
             Event::DiskSize(bytes) => self.node.set_disk_size(bytes),
             Event::FileFailed { log, generation, slice, error } => {
@@ -661,6 +662,7 @@ impl Machine for Shard {
         self.node.replicas.validation.end_turn();
         self.node.replicas.assess_reserve(&self.node.peers);
         self.node.replicas.flush_store(&self.node.local, now.mono, out);
+        self.node.flush_sources(out);
         if self.node.replicas.speaks_to_peers(&self.node.local) {
             self.node.peers.flush(now.mono, out);
         }

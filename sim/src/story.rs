@@ -102,6 +102,7 @@ impl LogNames {
                 format!("step of compaction {number}: {}", ended(output.is_ok()))
             }
             Event::Store(completion) => format!("store request {} completes", completion.id),
+            Event::Source(completion) => format!("source request {} completes", completion.id),
             Event::DiskSize(bytes) => format!("the disk has {bytes} bytes"),
             Event::Checkpoint => "checkpoint requested".into(),
             Event::Shutdown => "shutdown requested".into(),

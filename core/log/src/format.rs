@@ -93,6 +93,7 @@ pub const FORMATS: &[Format] = &[
         (Part::ShareWindow, 1),
         (Part::Section(section::METADATA), 5), (Part::Record(53), 0),
         (Part::Section(section::METADATA), 6), (Part::Record(60), 0),
+        (Part::Section(section::METADATA), 7), (Part::Record(70), 0),
     ] },
 ];
 

@@ -990,4 +990,44 @@ pub const MUTANTS: &[Mutant] = &[
         change: "a lost node keeps its metadata vote",
         known_from: "any replacement of partitions alone",
     },
+    Mutant {
+        id: "W01",
+        change: "a copy is not compared with its source",
+        known_from: "apache/kafka#22248",
+    },
+    Mutant {
+        id: "W02",
+        change: "an open transaction of a copy is aborted as an orphan",
+        known_from: "any sweep that knows no mirror",
+    },
+    Mutant {
+        id: "W03",
+        change: "copied batches keep their producer IDs and sequences",
+        known_from: "redpanda#31659",
+    },
+    Mutant {
+        id: "W04",
+        change: "a cut-over opens the topic before the last fetch",
+        known_from: "any cut-over that trusts a recent lag",
+    },
+    Mutant {
+        id: "W05",
+        change: "a cut-over ignores the version of the replica set",
+        known_from: "any fence that only the current leader knows",
+    },
+    Mutant {
+        id: "W06",
+        change: "copied group offsets are not clamped to the copy",
+        known_from: "redpanda#27487",
+    },
+    Mutant {
+        id: "W07",
+        change: "copied offsets overwrite a group that has moved",
+        known_from: "any one-way sync without an owner",
+    },
+    Mutant {
+        id: "W08",
+        change: "a copy follows the source's log start only after a fetch with records",
+        known_from: "redpanda#30996",
+    },
 ];

@@ -80,8 +80,13 @@ impl<'a> Rights<'a> {
     /// Whether a topic may be named in one of Sordini's tagged fields. An API's row has only the
     /// ACLs of Kafka's own fields, so it is not consulted.
     pub(crate) fn may_name_topic(&self, name: &str) -> bool {
+        self.may_name(Kind::Topic, name)
+    }
+
+    /// The same for any resource.
+    pub(crate) fn may_name(&self, kind: Kind, name: &str) -> bool {
         self.0.is_none_or(|Checked { authorizer, acls, asker }| {
-            authorizer.allows(acls, asker, Operation::Describe, Kind::Topic, name)
+            authorizer.allows(acls, asker, Operation::Describe, kind, name)
         })
     }
 

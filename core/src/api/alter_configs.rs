@@ -59,6 +59,9 @@ pub fn settle(
     new: &Settings,
     validate_only: bool,
 ) -> Result<(), Refusal> {
+    if let Some(why) = admin.metadata().refusal_of_settings(resource, new) {
+        return Err(Refusal::new(ErrorCode::POLICY_VIOLATION, why));
+    }
     admin.check_settings(resource, new)?;
     if !validate_only {
         admin.replace_settings(resource, new);

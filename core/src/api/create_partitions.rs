@@ -63,6 +63,9 @@ fn grow(
         let words = "the partition count of an internal topic cannot be changed";
         return Err(Refusal::invalid(words));
     }
+    if let Some(why) = admin.metadata().refusal_of_copy(&asked.name) {
+        return Err(Refusal::new(ErrorCode::POLICY_VIOLATION, why));
+    }
     let id = topic.id;
     let nodes = asked.assignments.as_ref().map(|all| all.iter().map(|a| a.broker_ids.as_slice()));
     let placement = admin.place_growth(topic, asked.count, nodes)?;

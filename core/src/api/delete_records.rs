@@ -1,7 +1,8 @@
 //! DeleteRecords (key 21, versions 0-2): lets logs start later (KIP-107).
 //!
 //! 2: flexible. Offset -1 means the high watermark. The answer carries the new log start once it is durable; segments wholly
-//! below it are removed in the background. Refused with POLICY_VIOLATION on topics that are only compacted.
+//! below it are removed in the background. Refused with POLICY_VIOLATION on topics that are only compacted,
+//! and on copies.
 
 use super::{Stop, due, wait_for_room};
 use crate::acl::{Kind, Operation};
@@ -90,7 +91,7 @@ fn delete(
         return (result(-1, ErrorCode::NOT_LEADER_OR_FOLLOWER), None);
     }
     let config = &node.replicas.partition(log).config;
-    if config.cleanup_compact && !config.cleanup_delete {
+    if config.cleanup_compact && !config.cleanup_delete || node.replicas.is_copy(log) {
         return (result(-1, ErrorCode::POLICY_VIOLATION), None);
     }
     let to = match offset {

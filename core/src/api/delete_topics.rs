@@ -47,6 +47,9 @@ pub fn answer(
     for (id, name) in wanted {
         let partitions = admin.metadata().topic_by_id(id).map_or(0, |t| t.partitions.len());
         let done = match admin.config.delete_topic {
+            true if let Some(why) = admin.metadata().refusal_of_deletion(id) => {
+                Err(Refusal::new(ErrorCode::POLICY_VIOLATION, why))
+            }
             true => admin
                 .check_deletion()
                 .map_err(Refusal::from)

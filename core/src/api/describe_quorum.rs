@@ -6,9 +6,11 @@
 //!
 //! A node that has lost contact with the controller responds itself, with NOT_LEADER_OR_FOLLOWER
 //! and the voters that it knows. With Sordini's tagged field, any node responds with its status of
-//! the object store instead. With another one, the controller answers a question about [`balance`].
+//! the object store instead. With others, the controller answers a question about [`balance`], or
+//! describes the [`mirrors`].
 
 mod balance;
+mod mirrors;
 
 use super::refusal::Refusal;
 use super::{Stop, needs_controller};
@@ -63,6 +65,9 @@ pub fn handle(
     }
     if let Some(question) = BalanceRequest::from_tags(&request.unknown_tags) {
         return balance::handle(node, ctx, question);
+    }
+    if crate::base::mirror::from_tags::<()>(&request.unknown_tags).is_some() {
+        return mirrors::handle(node, ctx);
     }
     if !node.replicas.health.is_cut_off() {
         needs_controller(node)?;

@@ -85,6 +85,7 @@ pub use crate::base::Stop;
 pub use row::{Row, Secrets};
 pub use serve::needs_controller;
 
+use crate::base::mirror::credentials_of;
 use crate::base::{Call, RequestId};
 use bytes::Bytes;
 use row::apis;
@@ -206,7 +207,7 @@ apis! {
     }
     20 DeleteTopics in delete_topics, versions 1..=6 {
         acls: [Delete Cluster | Describe Topic, Delete Cluster | Delete Topic],
-        errors: [3, 7, 17, 29, 41, 42, 56, 73, 89, 100],
+        errors: [3, 7, 17, 29, 41, 42, 44, 56, 73, 89, 100],
         secrets: none,
         serve: changed_in_time(delete_topics::answer, |r| r.timeout_ms),
     }
@@ -433,7 +434,7 @@ apis! {
     57 UpdateFeatures in update_features, versions 0..=2 {
         acls: [Alter Cluster],
         errors: [7, 31, 41, 42, 95, 96],
-        secrets: none,
+        secrets: (|request| credentials_of(&request.unknown_tags).into_iter().collect()),
         serve: decoded(update_features::handle),
     }
     60 DescribeCluster in describe_cluster, versions 0..=2 {

@@ -6,6 +6,8 @@
 //!
 //! A partition for which nothing was committed has offset -1 and no error; an error is never an
 //! offset.
+//!
+//! A group that is new to a mirrored topic waits for a fresh copy of its offsets.
 
 use super::Stop;
 use crate::acl::{Kind, Operation};
@@ -16,6 +18,7 @@ use crate::metadata::{Metadata, TopicId};
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
 use sordini_btree::BTreeSet;
+use sordini_log::LogId;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
@@ -32,6 +35,9 @@ const BY_ID: i16 = 10;
 const WHOLE_ERROR: i16 = 2;
 /// An offset with longer metadata is returned once, however often the request names it.
 const SHORT_BYTES: usize = 32;
+/// How long a request is held for a mirror before it is told to retry, and how often it looks, ms.
+const HOLD_MS: u64 = 1000;
+const LOOK_MS: u64 = 10;
 
 /// Serves a request.
 pub fn handle(
@@ -41,9 +47,14 @@ pub fn handle(
     request: OffsetFetchRequest,
 ) -> Result<Served, Stop> {
     let (mut needs, stable) = (Needs::none(), request.require_stable);
-    let mut named = Vec::new();
+    let (mut named, mut is_held) = (Vec::new(), false);
     let (mut listed, mut told) = (BTreeSet::new(), BTreeSet::new());
     let mut answer = |node: &mut Node, asked: OffsetFetchRequestGroup| {
+        if awaits_mirror(node, ctx, &asked) {
+            is_held = true;
+            let code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
+            return refused(call.version, asked.group_id, asked.topics, code);
+        }
         let (mut answer, need) = fetch(node, ctx, call.version, stable, asked);
         for topic in &mut answer.topics {
             topic.partitions.retain(|partition| {
@@ -71,6 +82,10 @@ pub fn handle(
         }
         _ => before_groups(call.version, answer(node, one_group(request))),
     };
+    if is_held && ctx.request.stalled_ms < HOLD_MS {
+        let need = Need::Told { log: LogId::METADATA };
+        return Err(Stop::Until { need, wait_ms: ctx.request.stalled_ms + LOOK_MS });
+    }
     Ok(node.coordinators.respond_by_name(
         &mut node.replicas,
         &mut node.peers,
@@ -79,6 +94,26 @@ pub fn handle(
         named,
         (needs, answer.into()),
     ))
+}
+
+/// Whether the group's offsets must first be copied from a mirror's source.
+fn awaits_mirror(
+    node: &mut Node,
+    ctx: &mut TurnContext<'_>,
+    asked: &OffsetFetchRequestGroup,
+) -> bool {
+    let metadata = node.metadata();
+    if metadata.mirrors().mirrors.is_empty()
+        || !node.rights(ctx).quiet().may(Operation::Describe, Kind::Group, &asked.group_id)
+    {
+        return false;
+    }
+    let id_of = |topic: &OffsetFetchRequestTopics| {
+        metadata.topic(&topic.name).map_or(topic.topic_id.into(), |known| known.id)
+    };
+    let topics: BTreeSet<TopicId> = asked.topics.iter().flatten().map(id_of).collect();
+    let is_last = ctx.request.stalled_ms >= HOLD_MS;
+    node.awaits_offsets(ctx, &asked.group_id, &topics, is_last)
 }
 
 /// The group of a request that has only one.

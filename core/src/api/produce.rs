@@ -62,6 +62,15 @@ const TOO_MANY_PRODUCERS: &str = "the broker has reached max.producer.states: re
 const OVER_QUOTA: &str = "the client is over its producer_byte_rate on other connections: retry \
      on this connection after the throttle time, or raise the quota";
 
+const COPY: &str = "the topic is a mirror's read-only copy: write to its source, or cut over with \
+     `sordini mirror stop`";
+
+const FENCED: &str = "another cluster has taken the topic over: write there, or lift the fence \
+     with `sordini mirror unfence`";
+
+const COPIED_PRODUCER: &str =
+    "producer IDs from 2^62 on are reserved for mirrors: get one with InitProducerId";
+
 /// A partition's place in the answer.
 #[derive(Clone, Debug)]
 struct Place {
@@ -397,16 +406,22 @@ fn append(
     batch_result(done, call.version)
 }
 
+fn explained(code: ErrorCode, message: &'static str) -> PartitionResult {
+    let mut result = failed(code);
+    result.0.error_message = Some(Str::of(message));
+    result
+}
+
 fn rejected(why: Rejection) -> PartitionResult {
     match why {
         Rejection::NotLeader => failed(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         Rejection::InternalTopic => failed(ErrorCode::INVALID_TOPIC_EXCEPTION),
         Rejection::DiskFull => disk_full(),
-        Rejection::TooManyProducers => {
-            let mut result = failed(ErrorCode::POLICY_VIOLATION);
-            result.0.error_message = Some(Str::of(TOO_MANY_PRODUCERS));
-            result
-        }
+        Rejection::TooManyProducers => explained(ErrorCode::POLICY_VIOLATION, TOO_MANY_PRODUCERS),
+        // Producers that have moved early retry until the cut-over.
+        Rejection::Copy => explained(ErrorCode::NOT_ENOUGH_REPLICAS, COPY),
+        Rejection::Fenced => explained(ErrorCode::TOPIC_AUTHORIZATION_FAILED, FENCED),
+        Rejection::CopiedProducer => explained(ErrorCode::INVALID_RECORD, COPIED_PRODUCER),
     }
 }
 

@@ -156,9 +156,10 @@ mod tests {
         for row in TABLE {
             let name = format!("{}Request", row.name);
             let request = message::MESSAGES.iter().find(|m| m.name == name).expect("a table");
-            // The value of a key may be a password.
-            let has_secrets =
-                looks_secret(Type::Struct(request.schema)) || name.contains("AlterConfigs");
+            // The value of a key may be a password, and a tagged field a mirror's credentials.
+            let has_secrets = looks_secret(Type::Struct(request.schema))
+                || name.contains("AlterConfigs")
+                || row.name == "UpdateFeatures";
             assert_eq!(row.secrets.is_some(), has_secrets, "{name}");
         }
     }

@@ -6,13 +6,15 @@
 //! is applied completely or not at all. Rejected with INVALID_UPDATE_VERSION: downgrades, unknown
 //! features, and a level that some registered node is not known to support.
 //!
-//! A request with Sordini's tagged field is a command of `sordini store` instead.
+//! A request with Sordini's tagged field is a command of `sordini store` or `sordini mirror`
+//! instead.
 
 use super::api_versions::{DISABLED_FEATURES, FIXED_FEATURES, QUEUE_FEATURES};
 use super::refusal::Refusal;
 use super::{Stop, due, everywhere, needs_controller, wait_for_room};
 use crate::acl::Operation;
 use crate::base::Call;
+use crate::base::mirror::{self, MirrorCommand};
 use crate::base::store_status::{StoreCommand, Tagged};
 use crate::metadata::draft::Admin;
 use crate::metadata::{FeatureLevel, LevelRange, NodeId};
@@ -41,6 +43,9 @@ pub fn handle(
 ) -> Result<Served, Stop> {
     if let Some(command) = StoreCommand::from_tags(&request.unknown_tags) {
         return command_store(node, ctx, &request, command);
+    }
+    if let Some(command) = mirror::from_tags(&request.unknown_tags) {
+        return command_mirror(node, ctx, &request, command);
     }
     let (local, peers) = (&node.local, node.peers());
     let nodes = peers.nodes().chain([local.me()]);
@@ -85,6 +90,36 @@ fn command_store(
     let (reply, needs) = node.command_store(ctx, command);
     let answer = match reply {
         Ok(reply) => UpdateFeaturesResponse { unknown_tags: reply.to_tags(), ..Default::default() },
+        Err(why) => response(request, Err(Refusal::invalid(why))),
+    };
+    Ok(Served::Answer { answer: answer.into(), needs, due: Some(due(ctx, request.timeout_ms)) })
+}
+
+/// Serves a command of `sordini mirror`, or of another cluster's cut-over.
+fn command_mirror(
+    node: &mut Node,
+    ctx: &mut TurnContext<'_>,
+    request: &UpdateFeaturesRequest,
+    command: MirrorCommand,
+) -> Result<Served, Stop> {
+    let level = node.metadata().require_level(FeatureLevel::MIRRORING, "mirroring");
+    let allowed = Refusal::unless_cluster(node.rights(ctx), Operation::Alter);
+    if let Err(why) = allowed.and(level.map_err(Refusal::invalid)) {
+        return Ok(Served::now(response(request, Err(why))));
+    }
+    needs_controller(node)?;
+    wait_for_room(node, ctx)?;
+    let credentials = mirror::credentials_of(&request.unknown_tags);
+    let reply = node.command_mirror(ctx, command, credentials);
+    let committed = node.replicas.partition(LogId::METADATA).all_committed();
+    let needs = match reply {
+        Ok(mirror::MirrorReply::Done { .. }) => everywhere(node, committed),
+        _ => committed.into(),
+    };
+    let answer = match reply {
+        Ok(reply) => {
+            UpdateFeaturesResponse { unknown_tags: mirror::to_tags(&reply), ..Default::default() }
+        }
         Err(why) => response(request, Err(Refusal::invalid(why))),
     };
     Ok(Served::Answer { answer: answer.into(), needs, due: Some(due(ctx, request.timeout_ms)) })

@@ -6,6 +6,7 @@ use crate::acl::Acl;
 use crate::base::Need;
 use crate::config::table;
 use crate::metadata::internal::is_internal;
+use crate::metadata::mirrors::MirrorChange;
 use crate::metadata::{Committed, Metadata, MetadataRecord, Resource, ResourceKind, TopicId};
 use crate::quota::{Entity, Name};
 use sordini_btree::BTreeMap;
@@ -84,6 +85,19 @@ pub(crate) fn changes_from(
             FeatureLevelRaised { level } => {
                 ("cluster", "features".into(), format!("raised to level {level}"))
             }
+            Mirror { change } => match &**change {
+                MirrorChange::Mirror { name, mirror: Some(mirror) } => {
+                    let (source, patterns) = (&mirror.source, &mirror.patterns);
+                    let detail = format!("source={source}; topics={patterns:?}");
+                    ("mirror", name.clone(), detail)
+                }
+                MirrorChange::Mirror { name, .. } => ("mirror", name.clone(), "deleted".into()),
+                MirrorChange::Topic { topic, entry } => {
+                    let detail = format!("{:?} for {}", entry.phase, entry.mirror);
+                    ("topic", name_of(topic), detail)
+                }
+                _ => continue,
+            },
             // Bookkeeping, and consequences of the above.
             _ => continue,
         };

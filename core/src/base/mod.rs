@@ -5,6 +5,7 @@ mod condition;
 pub(crate) mod episodes;
 pub(crate) mod identity;
 mod ids;
+pub mod mirror;
 mod need;
 mod readiness;
 mod record;

@@ -7,7 +7,7 @@
 mod codec;
 
 pub use codec::Tagged;
-pub(super) use codec::{numbered, structs};
+pub(crate) use codec::{enums, numbered, structs};
 
 /// The number of the tagged field, far above those that Kafka assigns.
 pub const STORE_TAG: u32 = 21_332;

@@ -34,6 +34,8 @@ pub enum Ticket {
     Cut,
     /// The scrubber.
     Scrub(Suspicion),
+    /// The read with this number of a copy's last records.
+    Mirror(LogId, u64),
 }
 
 /// A range of a segment that may be corrupt.

@@ -69,6 +69,11 @@ impl Controller {
         }
     }
 
+    /// The metadata with the uncommitted records. Current only on the controller.
+    pub(crate) fn proposed(&self) -> &Metadata {
+        &self.proposed
+    }
+
     /// Bases all further changes on these metadata, which include the uncommitted records.
     pub(crate) fn set_proposed(&mut self, proposed: Metadata) {
         self.proposed = proposed;

@@ -6,6 +6,7 @@
 
 use super::Coordinators;
 use crate::base::Needs;
+use crate::base::mirror::COPIED_PRODUCER;
 use crate::context::{Context, Local, Stage, TurnContext};
 use crate::metadata::internal::TRANSACTION_TOPIC;
 use crate::partition::Partition;
@@ -71,6 +72,11 @@ impl Coordinators {
         }
         let now = ctx.now.mono;
         for (log, id) in replicas.partitions.open_transactions() {
+            if id >= COPIED_PRODUCER {
+                mutant!(W02, (), replicas.abort_mirrored(local, ctx.now, log));
+                replicas.abort_after_cutover(local, ctx.now, log);
+                continue;
+            }
             if self.inquiry(replicas, local, now, log, id).is_some_and(|inquiry| inquiry.due <= now)
             {
                 self.request_outcome(replicas, local, peers, ctx, log, id);

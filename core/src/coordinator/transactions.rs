@@ -20,6 +20,7 @@ use crate::txn::{OWN_EPOCHS, Producer, Refusal, Status, Transactions, Turn};
 use rand_core::Rng;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono, Offset};
+use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
 use sordini_wire::primitive::Str;
 
@@ -295,6 +296,9 @@ impl Coordinators {
             .collect();
         let mut orphans = Vec::new();
         for (log, partition) in replicas.partitions.iter() {
+            if mutant!(W02, replicas.is_copy(*log), false) {
+                continue;
+            }
             let place = (Str::from(&*partition.name), partition.index);
             for id in partition.transactions.open() {
                 let saved = known.get(&id);

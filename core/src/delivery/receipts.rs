@@ -70,6 +70,7 @@ impl Receipts {
 fn takes_letters(replicas: &Replicas, cx: &Context<'_, '_>, log: LogId, bytes: usize) -> bool {
     replicas.partitions.leads(log)
         && replicas.partition(log).config.is_dead_letter_queue
+        && replicas.metadata.mirrors().is_writable(replicas.partition(log).topic)
         && mutant!(Q10, !replicas.is_below_min_isr(cx.local, cx.peers, log), true)
         && (!cx.local.is_clustered() || replicas.has_space(cx.peers, log))
         && !replicas.transfers.has(log)

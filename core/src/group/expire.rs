@@ -5,9 +5,11 @@
 //! the members of a group do not read any more.
 
 use super::consumer::show;
+use super::copied::kept_until;
 use super::saved::{Change, Saved};
 use super::{Groups, Members, Turn};
 use crate::base::scan::Keys;
+use crate::metadata::Metadata;
 use sordini_log::Wall;
 use sordini_mutant::mutant;
 use sordini_wire::primitive::Str;
@@ -28,13 +30,14 @@ impl Groups {
 
     /// The same for these groups only.
     pub fn expire_ids(&mut self, turn: &mut Turn<'_>, wall: Wall, ids: Vec<Str>) {
-        let retention_ms = turn.settings.retention_ms;
+        let (retention_ms, topics) = (turn.settings.retention_ms, turn.topics);
         for id in ids {
             if self.pending.has_group(&id) {
                 continue; // somebody is at work for it
             }
             let left = self.with(turn, &id, false, |members, draft| {
-                for (topic, partition) in expired(members, draft.saved, wall.0, retention_ms) {
+                let expired = expired(members, draft.saved, topics, wall.0, retention_ms);
+                for (topic, partition) in expired {
                     draft.put(Change::Offset { topic, partition, committed: None });
                 }
                 // A queue that has lost its position would skip or repeat records, so windows stay.
@@ -54,7 +57,13 @@ impl Groups {
 }
 
 /// The offsets of a group that may be forgotten.
-fn expired(members: &Members, saved: &Saved, now: i64, retention_ms: i64) -> Vec<(Str, i32)> {
+fn expired(
+    members: &Members,
+    saved: &Saved,
+    metadata: &Metadata,
+    now: i64,
+    retention_ms: i64,
+) -> Vec<(Str, i32)> {
     let subscribed = mutant!(G09, members.any(), false).then(|| members.subscribed(saved));
     let (empty_since, is_at_work) = match members {
         Members::Classic(classic) => (classic.empty_since(), classic.is_at_work()),
@@ -74,6 +83,7 @@ fn expired(members: &Members, saved: &Saved, now: i64, retention_ms: i64) -> Vec
             // Somebody may need it.
             Some(_) => return false,
         };
+        let unused_since = unused_since.max(kept_until(metadata, topic, committed));
         now.saturating_sub(unused_since) >= retention_ms
     };
     let topics = saved.offsets.iter();

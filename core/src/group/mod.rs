@@ -19,6 +19,7 @@ pub mod channel;
 pub mod classic;
 mod conns;
 pub mod consumer;
+pub(crate) mod copied;
 pub mod describe;
 mod expire;
 pub mod kafka;

@@ -68,9 +68,22 @@ impl Groups {
         Ok(())
     }
 
+    /// The commits of a client as changes, if all fit the cap.
+    pub(super) fn admit_commits(
+        &self,
+        turn: &mut Turn<'_>,
+        group: &str,
+        commits: Vec<Commit>,
+        are_pending: bool,
+    ) -> Result<Vec<Change>, Refusal> {
+        let mut changes = self.admit_changes(turn, group, commits, are_pending)?;
+        changes.iter_mut().for_each(|change| super::copied::mark_own(turn.topics, change));
+        Ok(changes)
+    }
+
     /// The last commit of each partition as a change, if all fit the cap. Pending offsets take
     /// memory beside those that they will replace.
-    pub(super) fn admit_commits(
+    pub(super) fn admit_changes(
         &self,
         turn: &mut Turn<'_>,
         group: &str,

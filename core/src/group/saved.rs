@@ -168,7 +168,7 @@ impl Change {
         let offset = |group: Str, topic: Str, partition, committed: Option<OffsetCommitValue>| {
             let committed = committed.map(|c| OffsetCommitValue {
                 metadata: c.metadata.detached(),
-                unknown_tags: Default::default(),
+                unknown_tags: super::copied::mark_of(&c),
                 ..c
             });
             (group.detached(), Change::Offset { topic, partition, committed })

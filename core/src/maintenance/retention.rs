@@ -61,6 +61,9 @@ impl Maintenance {
         if !partition.config.cleanup_delete || partition.is_tiered() && !partition.has_claimed() {
             return;
         }
+        if replicas.is_copy(log) {
+            return; // its start follows the source's
+        }
         let config = &partition.config;
         let segments = replicas.extents(log);
         let high_watermark = partition.high_watermark();

@@ -39,6 +39,8 @@ impl FeatureLevel {
     pub const LARGE_BATCHES: FeatureLevel = FeatureLevel(4);
     /// Load reports, marks and the reasons of moves; version 6 of the metadata section.
     pub const BALANCING: FeatureLevel = FeatureLevel(4);
+    /// Mirrors and fences; version 7 of the metadata section.
+    pub const MIRRORING: FeatureLevel = FeatureLevel(4);
     /// The highest level that this build supports. Nothing may be gated on it, because it moves.
     pub const LATEST: FeatureLevel = FeatureLevel(4);
 
@@ -176,6 +178,7 @@ impl MetadataRecord {
             }
             Custody { .. } => FeatureLevel::CUSTODY,
             Balance { .. } => FeatureLevel::BALANCING,
+            Mirror { .. } => FeatureLevel::MIRRORING,
             StoreClaimed { .. } | ManifestUpdated { .. } | CutsKept { .. } => FeatureLevel::TIERING,
         }
     }

@@ -14,6 +14,7 @@ mod features;
 pub(crate) mod internal;
 pub mod json_keys;
 pub mod members;
+pub mod mirrors;
 pub mod placement;
 mod queries;
 mod quotas;
@@ -298,6 +299,7 @@ pub struct Metadata {
     changing: Changing,
     remote: remote::Remote,
     balance: balance::BalanceState,
+    mirrors: mirrors::MirrorState,
 }
 
 impl Metadata {
@@ -397,10 +399,12 @@ impl Metadata {
     }
 
     /// A number that two states share only if they say the same, for comparisons of runs. How far
-    /// partitions are compacted or uploaded does not count, nor do marks: that goes on by itself.
+    /// partitions are compacted or uploaded does not count, nor do marks and mirrors: that goes on by
+    /// itself.
     pub fn digest(&self) -> u64 {
         let mut said = Metadata { end: Offset(0), remote: Default::default(), ..self.clone() };
         said.balance = self.balance.without_marks();
+        said.mirrors = Default::default();
         let partitions = said.topics.values_mut().flat_map(|topic| &mut topic.partitions);
         partitions.for_each(|partition| partition.compaction = Compaction::default());
         let bytes = said.save();
@@ -493,6 +497,7 @@ impl Fold for Metadata {
                 };
                 self.names.remove(&topic.name);
                 self.drop_manifests(*id, topic.partitions.len());
+                self.drop_mirror_topic(at, &topic);
                 for partition in &topic.partitions {
                     self.changing.remove(partition.log);
                     self.balance.moves.remove(&partition.log);
@@ -591,6 +596,7 @@ impl Fold for Metadata {
             MetadataRecord::ManifestUpdated { update } => self.apply_update(at, update)?,
             MetadataRecord::Custody { change } => self.apply_custody(at, change)?,
             MetadataRecord::Balance { change } => self.apply_balance(change)?,
+            MetadataRecord::Mirror { change } => self.apply_mirror(at, change)?,
             MetadataRecord::NodeJoined { node, life } => self.node_joined(*node, *life)?,
             MetadataRecord::NodeLeft { node } => self.node_left(*node)?,
             MetadataRecord::PartitionMoves { topic, partition, target } => {

@@ -13,6 +13,7 @@
 //! writer had.
 
 use super::balance::BalanceChange;
+use super::mirrors::MirrorChange;
 use super::quotas::put_quota;
 use super::remote::{CustodyChange, KeptCuts, Owner, Update, put_owner, put_update};
 use super::users::{put_credential, put_user};
@@ -85,6 +86,8 @@ pub enum MetadataRecord {
     Custody { change: Box<CustodyChange> },
     /// The controller has marked a node, or says why a partition moves.
     Balance { change: Box<BalanceChange> },
+    /// A mirror, or the state of one of its topics, has changed.
+    Mirror { change: Box<MirrorChange> },
 }
 
 impl From<CustodyChange> for MetadataRecord {
@@ -163,6 +166,7 @@ const MANIFEST_UPDATED: u16 = 51;
 const CUTS_KEPT: u16 = 52;
 const CUSTODY: u16 = 53;
 const BALANCE: u16 = 60;
+const MIRROR: u16 = 70;
 
 impl MetadataRecord {
     /// The record's bytes, all of them in the newest version.
@@ -273,6 +277,10 @@ impl MetadataRecord {
                 head(&mut out, BALANCE);
                 change.put(&mut out);
             }
+            MetadataRecord::Mirror { change } => {
+                head(&mut out, MIRROR);
+                change.put(&mut out);
+            }
             MetadataRecord::StoreClaimed { owner } => {
                 head(&mut out, STORE_CLAIMED);
                 put_owner(&mut out, *owner);
@@ -362,6 +370,7 @@ impl MetadataRecord {
             (CUTS_KEPT, 0) => MetadataRecord::CutsKept { kept: r.kept_cuts()? },
             (CUSTODY, 0) => CustodyChange::read(&mut r)?.into(),
             (BALANCE, 0) => BalanceChange::read(&mut r)?.into(),
+            (MIRROR, 0) => MirrorChange::read(&mut r)?.into(),
             (STORE_CLAIMED, 0) => MetadataRecord::StoreClaimed { owner: r.owner()? },
             (MANIFEST_UPDATED, 0) => {
                 MetadataRecord::ManifestUpdated { update: Box::new(r.update()?) }

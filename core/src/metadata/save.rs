@@ -14,6 +14,7 @@
 //! u32 passwords of users, as in their records
 //! from version 2 on: u16 feature level
 //! from version 3 on: u32 delegation tokens, as in their records
+//! in version 7: u16 the version that the rest has | the mirrors (`mirrors/codec.rs`)
 //! in version 6: u16 the version that the rest has | the balancer's state (`balance/codec.rs`)
 //! from version 4 on: the owner of the object store, and the manifests (`remote/codec.rs`)
 //! from version 5 on: u32 dropped chunks (`remote/custody.rs`)
@@ -25,7 +26,8 @@
 //! and `text` are those of [`super::records`]. Topics come sorted by id, the rest by name, so that
 //! equal states have equal bytes. Versions 2 and 3 are written from the same feature level on, so
 //! that a node can be rolled back until then. Version 4 is written once tiered storage is used,
-//! version 5 while there are dropped chunks, and version 6 once the balancer has stored something.
+//! version 5 while there are dropped chunks, version 6 once the balancer has stored something, and
+//! version 7 once there has been a mirror or a fence.
 
 use super::balance::{BalanceState, put_last_move};
 use super::quotas::put_quotas;
@@ -45,7 +47,7 @@ use sordini_log::format::section;
 use sordini_log::{LogId, Offset};
 
 /// The newest version of the section.
-const VERSION: u16 = 6;
+const VERSION: u16 = 7;
 
 impl Committed<Metadata> {
     /// Offset of the next record, whether those before it are committed or not.
@@ -119,6 +121,10 @@ impl Metadata {
     }
 
     pub(super) fn version(&self) -> u16 {
+        if self.mirrors.is_unused() { self.version_without_mirrors() } else { 7 }
+    }
+
+    pub(super) fn version_without_mirrors(&self) -> u16 {
         if self.balance.is_empty() { self.version_without_balance() } else { 6 }
     }
 
@@ -139,6 +145,7 @@ impl Metadata {
         out.put_u32(self.configs.len() as u32);
         self.configs.iter().for_each(|(resource, set)| put_configs(out, resource, set));
         self.put_access(out);
+        self.put_mirrors(out);
         self.put_balance_head(out);
         self.balance.moves.iter().for_each(|(log, last)| put_last_move(out, *log, last));
         if !self.remote.is_empty() {
@@ -163,6 +170,14 @@ impl Metadata {
             out.put_u64(member.life);
         }
         out.put_u32(self.topics.len() as u32);
+    }
+
+    /// The mirrors, if there ever were any.
+    fn put_mirrors(&self, out: &mut BytesMut) {
+        if !self.mirrors.is_unused() {
+            out.put_u16(self.version_without_mirrors());
+            self.mirrors.put(out);
+        }
     }
 
     /// The balancer's state before its partitions, if it has any.
@@ -230,6 +245,10 @@ impl Metadata {
         for _ in 0..if front >= 3 { r.u32("number of tokens")? } else { 0 } {
             let token = r.token()?;
             metadata.tokens.insert(token.id.clone(), token);
+        }
+        if front >= 7 {
+            front = r.u16("version of the rest")?;
+            metadata.load_mirrors(r)?;
         }
         if front >= 6 {
             front = r.u16("version of the rest")?;

@@ -6,9 +6,9 @@ use super::save::{put_configs, put_partition, put_topic};
 use super::{Committed, Metadata, MetadataRecord, PartitionId, Resource, Topic};
 use bytes::{BufMut, Bytes, BytesMut};
 use sordini_btree::BTreeSet;
-use sordini_log::LogId;
 use sordini_log::checkpoint::{Chunk, ChunkCache, Section};
 use sordini_log::format::section;
+use sordini_log::{LogId, Offset};
 use std::ops::{Bound, RangeBounds};
 
 /// The index under which a topic's own fields precede its partitions.
@@ -24,6 +24,8 @@ pub struct SectionCache {
     configs: ChunkCache<Resource>,
     changed_configs: BTreeSet<Resource>,
     access: Option<Chunk>,
+    /// With the `changed_at` that it was encoded for.
+    mirrors: Option<(Offset, Chunk)>,
     manifests: ChunkCache<PartitionId>,
     changed_manifests: BTreeSet<PartitionId>,
     moves: ChunkCache<LogId>,
@@ -85,6 +87,7 @@ impl SectionCache {
             | Record::TokenSet { .. }
             | Record::TokenRemoved { .. }
             | Record::FeatureLevelRaised { .. } => self.access = None,
+            Record::Mirror { .. } => {}
             // These are in the head, which is always encoded.
             Record::ClusterId { .. }
             | Record::ProducerIdBlock { .. }
@@ -132,6 +135,7 @@ impl SectionCache {
             |resource, set, out| out.put(encoded(|out| put_configs(out, resource, set))),
         ));
         parts.push(self.access.get_or_insert_with(|| part(|out| metadata.put_access(out))).clone());
+        parts.extend(self.mirror_parts(metadata).into_iter().flatten());
         let balance = &metadata.balance;
         parts.extend((!balance.is_empty()).then(|| part(|out| metadata.put_balance_head(out))));
         parts.extend(self.moves.refresh_with(
@@ -160,6 +164,14 @@ impl SectionCache {
             "the metadata have changed without invalidating their chunk"
         );
         chunks
+    }
+
+    fn mirror_parts(&mut self, metadata: &Metadata) -> Option<[Chunk; 2]> {
+        let state = Some(&metadata.mirrors).filter(|state| !state.is_unused())?;
+        self.mirrors.take_if(|(at, _)| *at != state.changed_at);
+        let (_, chunk) =
+            self.mirrors.get_or_insert_with(|| (state.changed_at, part(|out| state.put(out))));
+        Some([part(|out| out.put_u16(metadata.version_without_mirrors())), chunk.clone()])
     }
 }
 

@@ -84,6 +84,8 @@ impl Node {
             Frame::Cut(message) => self.on_cut_message(ctx, from, *message),
             Frame::Store(view) => self.on_store_view(ctx, from, view),
             Frame::Load(message) => self.on_load(ctx.now.mono, from, message),
+            Frame::Mirror(message) => self.source_port.deliver(from, *message),
+            Frame::Credentials { id, properties } => self.mirrors.on_credentials(id, &properties.0),
             Frame::Unclean(message) => {
                 self.controller.on_unclean(
                     &self.replicas,
@@ -312,6 +314,7 @@ impl Node {
             Frame::Cut(message) => self.on_cut_message(ctx, from, *message),
             Frame::Store(view) => self.on_store_view(ctx, from, view),
             Frame::Load(message) => self.on_load(ctx.now.mono, from, message),
+            Frame::Mirror(message) => self.source_port.deliver(from, *message),
             Frame::Hello(hello) if hello.node == from => {
                 // The direct link may have overtaken it, with reports that it would erase.
                 if !self.peers.is_heard(from) {

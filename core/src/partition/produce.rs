@@ -278,19 +278,35 @@ impl Partition {
         let base = self.end();
         let stamp =
             Stamp { base_offset: base.wire(), leader_epoch: self.epoch().wire(), append_time };
-        let batch = stamp.stamp(batch);
-        let at = storage.wall(now);
+        let is_transactional = batch.attributes().transactional();
+        self.append_placed(now, stamp.stamp(batch), producers_max, storage);
+        let append_time = append_time.unwrap_or(-1);
+        Appended { base, append_time, needs: self.needs([self.all_committed()], is_transactional) }
+    }
+
+    /// Appends a batch that has the log's end offset and the leader's epoch already.
+    pub(crate) fn append_placed(
+        &mut self,
+        now: Now,
+        batch: Batch,
+        producers_max: usize,
+        storage: &mut Storage,
+    ) {
+        let (base, at) = (self.end(), storage.wall(now));
         self.last_append = at;
         mutant!(K03, mutant!(K06, self.remember(&batch, at, producers_max), ()), ());
         let next = Offset(batch.next_offset() as u64);
         self.traffic.bytes_in += batch.size() as u64;
         self.traffic.records_in += next.0 - base.0;
         self.requests += 1;
-        let is_transactional = batch.attributes().transactional();
         storage.append(now, self.log, self.epoch(), batch);
         self.step(Cause::Propose { records: next.0 - base.0 }, storage);
-        let append_time = append_time.unwrap_or(-1);
-        Appended { base, append_time, needs: self.needs([self.all_committed()], is_transactional) }
+    }
+
+    /// Whether a batch is the retry of one that was appended.
+    pub(crate) fn is_duplicate(&self, batch: &Batch) -> bool {
+        let verdict = sequenced(batch).map(|came| self.producers.judge(came));
+        matches!(verdict, Some(Verdict::Duplicate { .. }))
     }
 
     /// Notes what the batch that comes next says of its producer.

@@ -10,7 +10,9 @@
 //! understood is sent only from its [level](Frame::level) on.
 
 use crate::auth::Principal;
+use crate::auth::confidence::Hidden;
 use crate::base::DirectoryId;
+use crate::base::mirror::messages::MirrorMessage;
 use crate::base::replica_set;
 use crate::config::broker::Endpoint;
 use crate::metadata::TopicId;
@@ -35,6 +37,7 @@ mod handshake;
 mod level;
 mod load;
 mod membership;
+mod mirror;
 mod query;
 mod replica;
 mod share;
@@ -68,6 +71,9 @@ pub const ROSTER_REQUEST: [u8; 11] = [5, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xf
 
 /// The kind of a [`Frame::Request`].
 pub const REQUEST: u8 = 4;
+
+/// The kind of a [`Frame::Credentials`].
+pub const CREDENTIALS: u8 = 24;
 
 /// Who speaks.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -196,6 +202,10 @@ pub enum Frame {
     Store(StoreView),
     /// The controller's request for a load report, or a slice of one.
     Load(LoadMessage),
+    /// About mirrors.
+    Mirror(Box<MirrorMessage>),
+    /// The client properties for a mirror's source. It is never relayed, so that recordings find it.
+    Credentials { id: u64, properties: Hidden },
 }
 
 /// Why bytes are no frame.
@@ -234,18 +244,21 @@ impl Frame {
         head_len
     }
 
-    /// Whether it forwards a request with passwords, which no trace may show or hash.
+    /// Whether it has passwords, which no trace may show or hash.
     pub fn is_secret(&self) -> bool {
         // The API table is in a higher layer; a test there compares it with this list.
-        const KEYS: [ApiKey; 6] = [
+        const KEYS: [ApiKey; 7] = [
             ApiKey::ALTER_CONFIGS,
             ApiKey::SASL_AUTHENTICATE,
             ApiKey::RENEW_DELEGATION_TOKEN,
             ApiKey::EXPIRE_DELEGATION_TOKEN,
             ApiKey::INCREMENTAL_ALTER_CONFIGS,
             ApiKey::ALTER_USER_SCRAM_CREDENTIALS,
+            ApiKey::UPDATE_FEATURES,
         ];
-        let Frame::Request { request, .. } = self else { return false };
+        let Frame::Request { request, .. } = self else {
+            return matches!(self, Frame::Credentials { .. });
+        };
         KEYS.iter().any(|key| request.starts_with(&key.0.to_be_bytes()))
     }
 
@@ -352,6 +365,12 @@ impl Frame {
             Frame::Unclean(message) => unclean::put(out, message),
             Frame::Store(view) => store::put(out, view),
             Frame::Load(message) => load::put(out, message),
+            Frame::Mirror(message) => mirror::put(out, message),
+            Frame::Credentials { id, properties } => {
+                out.put_u8(CREDENTIALS);
+                out.put_u64(*id);
+                out.put_slice(&properties.0);
+            }
             Frame::WantProducerIds => out.put_u8(7),
             Frame::ProducerIds(ids) => {
                 out.put_u8(8);
@@ -426,6 +445,11 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
         cut::KIND | cut::LEVEL_4_KIND => Frame::Cut(Box::new(cut::read(bytes)?)),
         unclean::KIND => Frame::Unclean(unclean::read(bytes)?),
         load::KIND => Frame::Load(load::read(bytes)?),
+        mirror::KIND => Frame::Mirror(Box::new(mirror::read(bytes)?)),
+        CREDENTIALS => {
+            let id = bytes.try_get_u64().ok()?;
+            Frame::Credentials { id, properties: Hidden(std::mem::take(bytes)) }
+        }
         store::KIND => Frame::Store(store::read(bytes)?),
         kind @ (50..=59 | cluster::LED_VERSION) => cluster::read(kind, bytes)?,
         7 => Frame::WantProducerIds,

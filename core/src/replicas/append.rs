@@ -20,6 +20,7 @@ use crate::validation::Unfit;
 use crate::waits::Waits;
 use sordini_log::{LogId, Now, Offset, Room};
 use sordini_marks::Mark;
+use sordini_mutant::mutant;
 use sordini_wire::batch::{Batch, BatchBuilder, HEADER_SIZE, NO_SEQUENCE};
 use sordini_wire::codec::Codec;
 
@@ -326,6 +327,11 @@ impl Replicas {
         marker: &Marker,
         coordinator_epoch: i32,
     ) -> Result<(), Stale> {
+        // Every offset of a copy belongs to its source.
+        if mutant!(W02, self.is_copy(log), false) {
+            let is_open = self.partition(log).transactions.is_open(marker.producer.id);
+            return if is_open { Err(Stale::Coordinator) } else { Ok(()) };
+        }
         self.note_append(log);
         let partition = self.partitions.get_mut(&log).expect("checked by the caller");
         partition.end_transaction(now, marker, coordinator_epoch, &mut self.store.storage).map(drop)

@@ -23,6 +23,12 @@ pub(crate) enum Rejection {
     DiskFull,
     /// The producer is new, and `max.producer.states` is reached.
     TooManyProducers,
+    /// Only a mirror writes to the topic, until its cut-over.
+    Copy,
+    /// Another cluster has taken the topic over.
+    Fenced,
+    /// The producer ID is one of those that mirrors use.
+    CopiedProducer,
 }
 
 impl Replicas {
@@ -101,6 +107,7 @@ impl Replicas {
         if is_internal(&self.partition(log).name) {
             return Err(Rejection::InternalTopic);
         }
+        self.check_mirror(log, &batch)?;
         if cx.local.is_clustered() && !self.has_space(cx.peers, log) {
             return Err(Rejection::DiskFull);
         }

@@ -32,6 +32,7 @@ impl Scope {
             Ticket::Load { log, .. } | Ticket::Groups(_, log) | Ticket::Transactions(_, log) => {
                 mutant!(R04, Scope::Leadership(log, partitions.at(log).epoch()), Scope::Process)
             }
+            Ticket::Mirror(log, _) => Scope::Leadership(log, partitions.at(log).epoch()),
             Ticket::Follower(log, _) => {
                 Scope::Replica(log, Incarnation::of(partitions.at(log).replicated.replica.me()))
             }

@@ -120,6 +120,7 @@ impl Replicas {
         match leads {
             None => {
                 self.leading.remove(&log);
+                self.leadership_changes += 1;
                 // Followers would contest the election of the successor.
                 if !self.transfers.has(log) {
                     self.leaders.report_resignation(peers, self.metadata.feature_level(), log);
@@ -127,6 +128,7 @@ impl Replicas {
             }
             Some(epoch) => {
                 self.leading.insert(log, epoch);
+                self.leadership_changes += 1;
                 self.transfers.note_displaced(log);
                 self.partitions.note_transactional(log);
                 self.note_tiered(log);

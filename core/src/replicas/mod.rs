@@ -12,6 +12,7 @@ pub(crate) mod append_checks;
 mod assignment;
 mod checkpoint;
 mod congestion;
+mod copies;
 mod corruption;
 mod demotions;
 mod disk_tasks;
@@ -103,6 +104,8 @@ pub(crate) struct Replicas {
 
     /// The leaderships that this node has acted on, and their epochs.
     leading: BTreeMap<LogId, Epoch>,
+    /// How often those have changed.
+    pub leadership_changes: u64,
     pub leaders: Leaders,
     pub transfers: Transfers,
     pub read_index: ReadIndex,
@@ -141,6 +144,7 @@ impl Replicas {
             reserve: Reserve::default(),
             appended: Vec::new(),
             leading: BTreeMap::new(),
+            leadership_changes: 0,
             leaders: Leaders::default(),
             transfers: Transfers::default(),
             read_index: ReadIndex::default(),

@@ -115,6 +115,9 @@ impl Replicas {
         let Some(partition) = self.partitions.get(&log).filter(|p| p.leads().is_some()) else {
             return;
         };
+        if self.is_copy(log) {
+            return; // it fetches them again
+        }
         let manifest =
             self.metadata.manifest(partition.place()).filter(|m| m.end == partition.end());
         for lost in manifest.map(|manifest| manifest.markers.clone()).unwrap_or_default() {

@@ -20,7 +20,7 @@ use bincode::enc::{Encode, Encoder, EncoderImpl};
 use bincode::error::{DecodeError, EncodeError};
 
 /// Number of this encoding.
-pub const VERSION: u32 = 10;
+pub const VERSION: u32 = 11;
 
 /// Where the bytes of a trace go: into memory, or only into a hash.
 pub trait Sink {
@@ -134,7 +134,8 @@ macro_rules! plain {
     )*};
 }
 
-plain!(u8, u16, u32, i32, u64, i64, bool, usize, [u8; 32], std::net::SocketAddr, std::net::IpAddr);
+plain!(u8, u16, i16, u32, i32, u64, i64, bool, usize, [u8; 32]);
+plain!(std::net::SocketAddr, std::net::IpAddr);
 
 #[cfg(test)]
 mod tests;

@@ -248,6 +248,7 @@ pub fn hash(out: &Outbox) -> u32 {
     encode(&out.net, &mut hash);
     encode(&out.jobs, &mut hash);
     encode(&out.store, &mut hash);
+    encode(&out.source, &mut hash);
     encode(&out.facts, &mut hash);
     hash.finalize()
 }

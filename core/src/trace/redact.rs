@@ -3,7 +3,7 @@
 //! Passwords, proofs and tokens are in the requests whose row of `api::TABLE` names `secrets`, and
 //! in old clients' bare SASL frames. The machine gets such a frame in a piece of its own, and the
 //! recording gets it with zeros in their place. Everything else passes unchanged. Of a peer's
-//! frames, only a forwarded request can have a secret.
+//! frames, only a forwarded request and a mirror's credentials can have a secret.
 
 use crate::api::{self, sasl_handshake};
 use crate::peers::frame::{self, Frame};
@@ -69,7 +69,9 @@ impl Stream {
                     let is_secret = match sender {
                         Sender::Client => key.is_some_and(has_secrets),
                         Sender::Token => true,
-                        Sender::Peer => head.get(4) == Some(&frame::REQUEST),
+                        Sender::Peer => {
+                            matches!(head.get(4), Some(&(frame::REQUEST | frame::CREDENTIALS)))
+                        }
                     };
                     if is_secret && left > 0 {
                         let head = std::mem::take(head);
@@ -146,7 +148,11 @@ fn has_secrets(key: i16) -> bool {
 
 /// The secrets of the request that a peer has forwarded in this frame.
 fn forwarded_secrets(frame: &Bytes) -> Option<Vec<Bytes>> {
-    let Ok(Frame::Request { request, .. }) = Frame::read(frame.clone()) else { return None };
+    let request = match Frame::read(frame.clone()).ok()? {
+        Frame::Request { request, .. } => request,
+        Frame::Credentials { properties, .. } => return Some(vec![properties.0]),
+        _ => return None,
+    };
     match api::peek(&request).is_ok_and(|head| has_secrets(head.key)) {
         true => secrets(&request),
         false => Some(Vec::new()),

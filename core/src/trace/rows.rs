@@ -8,6 +8,9 @@ use crate::auth::scram::Credential;
 use crate::base::{ConnId, ListenerId};
 use crate::config::connections::{Capacity, ConnectionLimits};
 use crate::limits::Limits;
+use crate::seam::source::{
+    Credentials, SourceCall, SourceCompletion, SourceOp, SourceRequest, SourceResult,
+};
 use crate::seam::store::{
     StoreCompletion, StoreError, StoreErrorKind, StoreOk, StoreOp, StoreRequest,
 };
@@ -150,6 +153,35 @@ variants!(Event {
     14 Checkpoint,
     15 DiskSize(bytes),
     16 Store(completion),
+    17 Source(completion),
+});
+
+fields!(SourceOp { id, request });
+fields!(SourceCompletion { id, result });
+fields!(Credentials { id, properties });
+fields!(SourceCall {
+    mirror,
+    lane,
+    address,
+    credentials,
+    key,
+    version,
+    body,
+    timeout_ms,
+    response_bytes_max,
+});
+
+variants!(SourceRequest {
+    0 Call(call),
+    1 Load,
+    2 Store(credentials),
+});
+
+variants!(SourceResult {
+    0 Response { body, is_first },
+    1 Loaded(credentials),
+    2 Stored,
+    3 Failed(why),
 });
 
 fields!(StoreOp { id, timeout_ms, request });
@@ -407,6 +439,7 @@ fields!(Limits {
     store_timeout_ms,
     replication_bytes_max,
     intake_bytes_max,
+    mirror_interval_ms,
 });
 
 fields!(StorageConfig {

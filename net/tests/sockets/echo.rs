@@ -234,6 +234,7 @@ impl Machine for Echo {
             | Event::Checkpoint
             | Event::DiskSize(_)
             | Event::Store(_)
+            | Event::Source(_)
             | Event::Compacted { .. } => {}
         }
     }

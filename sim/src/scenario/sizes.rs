@@ -129,6 +129,7 @@ pub fn limits(root: &Params<'_>) -> Result<Limits, BadInput> {
     limits.check_bytes_max = number("check_bytes_max", limits.check_bytes_max)?;
     limits.replication_bytes_max = number("replication_bytes_max", limits.replication_bytes_max)?;
     limits.intake_bytes_max = number("intake_bytes_max", limits.intake_bytes_max)?;
+    limits.mirror_interval_ms = number("mirror_interval_ms", limits.mirror_interval_ms)?;
     limits.state_piece_bytes =
         number("state_piece_bytes", limits.state_piece_bytes as u64)? as usize;
     limits.messages_astray = number("messages_astray", limits.messages_astray)?;

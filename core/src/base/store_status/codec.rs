@@ -183,6 +183,8 @@ macro_rules! enums {
     )*};
 }
 
+pub(crate) use enums;
+
 enums! {
     StoreCommand {
         0 PlanMove {}

@@ -105,7 +105,10 @@ impl Tiering {
             self.uploads.enqueue(log);
         }
         let safe = mutant!(O01, end, self.uploads.end(log).unwrap_or(end));
-        if let Some(start) = expired_below(safe.min(stable)).filter(|at| *at > partition.start())
+        // A copy compares its last records with the source's.
+        let kept = Offset(partition.end().0.saturating_sub(replicas.is_copy(log).into()));
+        if let Some(start) =
+            expired_below(safe.min(stable).min(kept)).filter(|at| *at > partition.start())
             && let Some(start) = self.recheck(replicas, cx, log, start, is_periodic)
         {
             replicas.store.marks().mark(Mark::SegmentsOffloaded);

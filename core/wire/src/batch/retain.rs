@@ -93,6 +93,16 @@ impl Batch {
         Batch::trusted(bytes.freeze())
     }
 
+    /// The same batch with this producer ID and leader epoch, and without a sequence.
+    pub fn reissued(self, producer_id: i64, leader_epoch: i32) -> Batch {
+        let mut bytes = own(self);
+        put(&mut bytes, at::LEADER_EPOCH, leader_epoch.to_be_bytes());
+        put(&mut bytes, at::PRODUCER_ID, producer_id.to_be_bytes());
+        put(&mut bytes, at::BASE_SEQUENCE, super::header::NO_SEQUENCE.to_be_bytes());
+        seal(&mut bytes);
+        Batch::trusted(bytes.freeze())
+    }
+
     /// The same batch with another leader epoch, which the CRC does not cover.
     pub fn with_leader_epoch(self, epoch: i32) -> Batch {
         if self.partition_leader_epoch() == epoch {

@@ -1,0 +1,119 @@
+//! Turns a source's batches into those of its copy, and compares their records.
+
+use crate::base::mirror::{COPIED_PRODUCER, Cause};
+use crate::partition::marker_of;
+use bytes::Bytes;
+use sordini_log::clean::RecentBatches;
+use sordini_log::segment::OPENED_BYTES_MAX;
+use sordini_mutant::mutant;
+use sordini_wire::batch::{Batch, BatchError, BatchView};
+
+/// The longest gap. It takes one empty batch for each 2^31 offsets.
+const GAP_MAX: u64 = 1 << 43;
+/// No source can have written so many records.
+const OFFSET_MAX: i64 = 1 << 62;
+
+/// The first batch of a response, unless that was cut off.
+pub(super) fn first(records: &Bytes, bytes_max: usize) -> Result<Option<Batch>, Cause> {
+    let view = match BatchView::parse(records) {
+        Ok(view) => view,
+        Err(BatchError::Empty | BatchError::Partial { .. }) => return Ok(None),
+        Err(BatchError::MagicLegacy(_)) => return Err(Cause::Legacy),
+        Err(_) => return Err(Cause::Unreadable),
+    };
+    let attributes = view.attributes();
+    let is_sound = view.size() <= bytes_max
+        && (0..OFFSET_MAX).contains(&view.base_offset())
+        && view.last_offset_delta() >= 0
+        && (0..=i64::from(view.last_offset_delta()) + 1).contains(&view.records_count().into())
+        && attributes.codec().is_ok()
+        && (view.producer_id() >= 0 || !attributes.transactional())
+        && view.check_crc().is_ok();
+    let batch = Batch::parse(records.slice(..view.size())).ok();
+    batch.filter(|_| is_sound).map(Some).ok_or(Cause::Unreadable)
+}
+
+/// What a log that ends at `end` stores of a batch; none if that has no record from there on.
+pub(super) fn adapt(batch: Batch, end: u64, leader_epoch: i32) -> Result<Option<Batch>, Cause> {
+    // Kafka's cleaner can leave the header of a marker.
+    let is_void = batch.attributes().control() && marker_of(&batch).is_none();
+    let batch = match batch.base_offset() < end as i64 {
+        _ if batch.records_count() == 0 || is_void => None,
+        true => batch.starting_at(end as i64, OPENED_BYTES_MAX).map_err(|_| Cause::Unreadable)?,
+        false => Some(batch),
+    };
+    Ok(batch.map(|batch| match batch.producer_id() {
+        id if mutant!(W03, id >= 0, false) => batch.reissued(id | COPIED_PRODUCER, leader_epoch),
+        _ => batch.with_leader_epoch(leader_epoch),
+    }))
+}
+
+/// Empty batches that cover these offsets.
+pub(super) fn gap(from: u64, to: u64, leader_epoch: i32) -> Result<Vec<Batch>, Cause> {
+    let mut batches = Vec::new();
+    if to.saturating_sub(from) > GAP_MAX {
+        return Err(Cause::Unreadable);
+    }
+    RecentBatches::default().fill(from as i64..to as i64, leader_epoch, &mut batches);
+    Ok(batches)
+}
+
+/// The offset and a checksum of each readable record from `from` on. It is the same in the source
+/// and in the copy, however either has compacted or split the batch.
+pub(super) fn fingerprints(batch: &Batch, from: u64) -> Vec<(u64, u32)> {
+    let Ok(records) = batch.records(OPENED_BYTES_MAX) else { return Vec::new() };
+    let wanted =
+        records.views().map_while(Result::ok).filter(|record| record.offset >= from as i64);
+    let fingerprint = wanted.map(|record| {
+        let mut hasher = crc32fast::Hasher::new();
+        hasher.update(&record.timestamp.to_be_bytes());
+        hasher.update(&(batch.producer_id() | COPIED_PRODUCER).to_be_bytes());
+        let headers = record.headers().flat_map(|(key, value)| [Some(key), value]);
+        for field in [record.key, record.value].into_iter().chain(headers) {
+            hasher.update(&field.map_or(-1, |bytes| bytes.len() as i64).to_be_bytes());
+            hasher.update(field.unwrap_or_default());
+        }
+        (record.offset as u64, hasher.finalize())
+    });
+    fingerprint.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sordini_wire::batch::{BatchBuilder, NO_SEQUENCE};
+    use sordini_wire::codec::Codec;
+
+    fn batch(values: &[&[u8]]) -> Batch {
+        let mut builder = BatchBuilder::new(Codec::Gzip).base_offset(10).producer(7, 1, 5);
+        values.iter().for_each(|value| _ = builder.push(1000, None, Some(value), &[]));
+        builder.build_batch()
+    }
+
+    #[test]
+    fn a_copy_has_the_records_of_its_source_under_a_producer_of_its_own() {
+        let source = batch(&[b"a", b"b", b"c"]);
+        let copy = adapt(source.clone(), 11, 3).unwrap().unwrap();
+        assert_eq!(copy.check_crc(), Ok(()));
+        assert_eq!((copy.base_offset(), copy.partition_leader_epoch()), (11, 3));
+        assert_eq!((copy.producer_id(), copy.base_sequence()), (7 | COPIED_PRODUCER, NO_SEQUENCE));
+        assert_eq!(fingerprints(&copy, 0), fingerprints(&source, 11));
+        assert_ne!(fingerprints(&copy, 12), fingerprints(&batch(&[b"a", b"b", b"d"]), 12));
+    }
+
+    #[test]
+    fn a_response_is_read_up_to_a_batch_that_is_cut_off_corrupt_or_too_old() {
+        let bytes = batch(&[b"a"]).into_bytes();
+        let changed = |at: usize, value: u8| {
+            let mut bytes = bytes.to_vec();
+            bytes[at] = value;
+            first(&bytes.into(), usize::MAX).map(|batch| batch.is_some())
+        };
+        assert_eq!(changed(16, 2), Ok(true));
+        assert_eq!(changed(16, 1), Err(Cause::Legacy));
+        assert_eq!([changed(0, 0xff), changed(30, 0xff)], [Err(Cause::Unreadable); 2]);
+        assert!(first(&bytes.slice(..bytes.len() - 1), usize::MAX).unwrap().is_none());
+        assert!(first(&bytes, bytes.len() - 1).is_err());
+        assert!(gap(0, 1 << 44, 0).is_err());
+    }
+}

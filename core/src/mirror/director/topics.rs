@@ -1,0 +1,241 @@
+//! Creates the copies of a source's topics, and has their partitions and configs follow.
+
+use super::entries::{in_phase, of_topic};
+use super::selector::Selector;
+use crate::base::mirror::{Note, Phase};
+use crate::config::table;
+use crate::metadata::draft::Admin;
+use crate::metadata::internal::OFFSETS_TOPIC;
+use crate::metadata::mirrors::{MirrorTopic, is_local_key};
+use crate::metadata::settings::Settings;
+use crate::metadata::topics::{Size, TopicError};
+use crate::metadata::{MetadataRecord, Resource, TopicId};
+use crate::mirror::Env;
+use crate::mirror::port::{Source, error_text};
+use crate::mirror::view::View;
+use sordini_btree::BTreeMap;
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::describe_configs::{DescribeConfigsResponse, DescribeConfigsResult};
+
+/// The schema registry's topic.
+const SCHEMAS: &str = "_schemas";
+/// Kafka's `config_source` of a value that is set on the topic.
+const SET_ON_TOPIC: i8 = 1;
+/// After so many new partitions, the other topics wait for the next survey.
+const NEW_PARTITIONS_MAX: usize = 1000;
+/// What a topic's entry and its mark as imported take, in bytes.
+const ENTRY_BYTES: usize = 400;
+
+/// A topic of the source that is, or is to be, copied.
+#[derive(Clone, Debug)]
+pub(super) struct Wanted {
+    pub name: String,
+    id: [u8; 16],
+    partitions: usize,
+    /// Whether it or some of its partitions do not exist here.
+    pub is_lacking: bool,
+}
+
+/// The topics to follow, by name.
+pub(super) fn wanted(
+    env: &Env<'_, '_>,
+    source: &Source,
+    view: &View,
+    notes: &mut Vec<Note>,
+) -> Result<Vec<Wanted>, String> {
+    let (metadata, mirror) = (env.controller.proposed(), &source.mirror);
+    let is_open = !mirror.is_paused && !mirror.patterns.is_empty();
+    let (mut selector, mut wanted) = (Selector::new(&mirror.patterns)?, Vec::new());
+    for (name, found) in view.topics.iter().filter(|(_, found)| found.error == 0) {
+        let (id, partitions) = (found.id, found.leaders.len());
+        let is_lacking = match metadata.mirror_topic(name).filter(|(_, e)| e.is_of(&source.name)) {
+            Some((topic, entry)) if entry.phase.is_fetched() && entry.source_id == id => {
+                topic.partitions.len() < partitions
+            }
+            Some(_) => continue,
+            None if !is_open || found.is_internal || mirror.finished.contains(name) => continue,
+            None if name == SCHEMAS && mirror.without.schemas => continue,
+            None if name != SCHEMAS && !selector.matches(name)? => continue,
+            None if name.starts_with("__") => {
+                notes.push(Note::new(
+                    "topic",
+                    name,
+                    "a name that begins with __ is a broker's own",
+                ));
+                continue;
+            }
+            None if metadata.topic(name).is_some() => {
+                let why = "a topic of this name exists here: delete it to have it copied";
+                notes.push(Note::new("topic", name, why));
+                continue;
+            }
+            None => true,
+        };
+        wanted.push(Wanted { name: name.clone(), id, partitions, is_lacking });
+    }
+    Ok(wanted)
+}
+
+/// Proposes what is lacking or differs. Returns whether another survey would create more, given
+/// whether some topics were left out of this one.
+pub(super) fn follow(
+    env: &mut Env<'_, '_>,
+    source: &Source,
+    wanted: Vec<Wanted>,
+    configs: &DescribeConfigsResponse,
+    notes: &mut Vec<Note>,
+    is_partial: bool,
+) -> bool {
+    let configs: BTreeMap<&str, _> =
+        configs.results.iter().map(|one| (&*one.resource_name, one)).collect();
+    let is_open =
+        env.controller.proposed().mirrors().mirrors.get(&source.name).is_some_and(|m| !m.is_paused);
+    env.propose(|admin| {
+        let (mut has_more, from) = (is_partial, admin.metadata().end());
+        for topic in &wanted {
+            let Some(configs) = configs.get(topic.name.as_str()) else { continue };
+            if topic.is_lacking && admin.draft.logs_created() >= NEW_PARTITIONS_MAX {
+                has_more = true;
+                continue;
+            }
+            let done = match admin.metadata().topic(&topic.name) {
+                None if is_open => create(admin, &source.name, topic, configs, notes),
+                None => Ok(()),
+                Some(_) => update(admin, &source.name, topic, configs, notes),
+            };
+            match done {
+                Ok(()) => {}
+                Err(TopicError::TooMuch | TopicError::TooManyPartitions)
+                    if admin.metadata().end() > from =>
+                {
+                    has_more = true;
+                }
+                Err(why) => notes.push(Note::new("topic", &topic.name, why.to_string())),
+            }
+        }
+        // Coordinators copy offsets before any client has asked for one.
+        let lacks_offsets =
+            !source.mirror.without.offsets && admin.metadata().topic(OFFSETS_TOPIC).is_none();
+        if lacks_offsets && admin.create_internal_topic(OFFSETS_TOPIC).is_err() {
+            has_more = true;
+        }
+        has_more && admin.metadata().end() > from
+    })
+}
+
+fn create(
+    admin: &mut Admin<'_>,
+    mirror: &str,
+    topic: &Wanted,
+    configs: &DescribeConfigsResult,
+    notes: &mut Vec<Note>,
+) -> Result<(), TopicError> {
+    let name = &topic.name;
+    // With this cluster's defaults, retention or compaction could lose records.
+    let Some(set) = settings(admin, &Settings::new(), configs, notes) else { return Ok(()) };
+    admin.check_new_name(name)?;
+    admin.check_new_settings(&set)?;
+    let partitions = Some(i32::try_from(topic.partitions).unwrap_or(i32::MAX));
+    let placement = admin.place(Size { partitions, replicas: None })?;
+    let strings: usize = set.iter().map(|(key, value)| name.len() + key.len() + value.len()).sum();
+    if !admin.draft.has_room(3 + set.len() + placement.len(), strings + name.len() + ENTRY_BYTES) {
+        return Err(TopicError::TooMuch);
+    }
+    // Clients that move keep their topic's ID. But an ID that was used here may still have objects.
+    let (metadata, theirs) = (admin.metadata(), TopicId(topic.id));
+    let is_free = theirs > TopicId::METADATA
+        && metadata.topic_by_id(theirs).is_none()
+        && !metadata.mirrors().used_ids.contains(&theirs);
+    let id = if is_free { theirs } else { admin.draft.topic_id() };
+    admin.draft.put(MetadataRecord::TopicCreated { topic: id, name: name.clone() });
+    if admin.metadata().sorts_json_keys(id) {
+        admin.draft.put(MetadataRecord::topic_imported(id));
+    }
+    admin.replace_settings(&Resource::topic(name), &set);
+    let (now_ms, generation) = (admin.now.wall.0, admin.metadata().end().0);
+    let entry = MirrorTopic {
+        mirror: mirror.into(),
+        source_id: topic.id,
+        generation,
+        since_ms: now_ms,
+        synced_ms: now_ms,
+        ..MirrorTopic::default()
+    };
+    let entry = in_phase(admin.metadata(), id, &entry, Phase::Mirroring);
+    admin.draft.put(of_topic(id, entry));
+    admin.grow_topic(id, placement);
+    Ok(())
+}
+
+fn update(
+    admin: &mut Admin<'_>,
+    mirror: &str,
+    wanted: &Wanted,
+    configs: &DescribeConfigsResult,
+    notes: &mut Vec<Note>,
+) -> Result<(), TopicError> {
+    let known = admin.metadata().mirror_topic(&wanted.name).filter(|(_, entry)| {
+        entry.is_of(mirror) && entry.phase.is_fetched() && entry.source_id == wanted.id
+    });
+    let Some((topic, _)) = known else { return Ok(()) };
+    if topic.partitions.len() < wanted.partitions {
+        let count = i32::try_from(wanted.partitions).unwrap_or(i32::MAX);
+        let (id, placement) =
+            (topic.id, admin.place_growth(topic, count, None::<std::iter::Empty<_>>)?);
+        admin.grow_topic(id, placement);
+    }
+    let resource = Resource::topic(&wanted.name);
+    let old = admin.metadata().configs(&resource);
+    let Some(new) = settings(admin, old, configs, notes).filter(|new| new != old) else {
+        return Ok(());
+    };
+    match admin.check_settings(&resource, &new) {
+        Ok(()) => admin.replace_settings(&resource, &new),
+        Err(why) => notes.push(Note::new("config", &wanted.name, why.to_string())),
+    }
+    Ok(())
+}
+
+/// The settings that give a topic the source's effective values, and keep its local ones.
+fn settings(
+    admin: &Admin<'_>,
+    old: &Settings,
+    configs: &DescribeConfigsResult,
+    notes: &mut Vec<Note>,
+) -> Option<Settings> {
+    let topic = &*configs.resource_name;
+    if configs.error_code != 0 {
+        let why = match ErrorCode(configs.error_code) {
+            ErrorCode::TOPIC_AUTHORIZATION_FAILED => {
+                "the mirror's principal needs DescribeConfigs on it".into()
+            }
+            code => format!("its configs cannot be read: {}", error_text(code.0)),
+        };
+        notes.push(Note::new("topic", topic, why));
+        return None;
+    }
+    let mut set = old.clone();
+    set.retain(|key, _| is_local_key(key));
+    let nothing = Settings::new();
+    for config in &configs.configs {
+        let (key, is_set) = (&*config.name, config.config_source == SET_ON_TOPIC);
+        let Some(value) = config.value.as_deref() else { continue };
+        let row = table::topic(key).filter(|_| !is_local_key(key));
+        let Some(row) = row else {
+            let why = if is_local_key(key) { "is each cluster's own" } else { "is unknown here" };
+            let note = Note::new("config", "", format!("{key} {why}"));
+            if is_set && !notes.contains(&note) {
+                notes.push(note);
+            }
+            continue;
+        };
+        let default = admin.lookup().topic(row, &nothing).0;
+        match row.parse(value) {
+            _ if !is_set && value == default => {}
+            Ok(parsed) if !is_set && row.parse(&default).as_ref() == Ok(&parsed) => {}
+            Ok(_) => _ = set.insert(key.into(), value.into()),
+            Err(why) => notes.push(Note::new("config", topic, why.to_string())),
+        }
+    }
+    Some(set)
+}

@@ -1,0 +1,204 @@
+//! Looks for records that reach the source after a cut-over. They exist only there.
+
+use super::entries;
+use crate::base::mirror::Phase;
+use crate::metadata::TopicId;
+use crate::metadata::mirrors::MirrorTopic;
+use crate::mirror::Env;
+use crate::mirror::port::{Lane, Line, Source};
+use crate::mirror::view::{self, Listed, Locator, View};
+use sordini_btree::BTreeMap;
+use sordini_log::Mono;
+use sordini_wire::batch::split_prefix;
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use sordini_wire::primitive::Uuid;
+
+/// How long the source is watched, in intervals: a day.
+const INTERVALS: u64 = 17_280;
+/// The most partitions that are read at a time, and how much of each, in bytes.
+const READS_MAX: usize = 8;
+const READ_BYTES: i32 = 64 << 10;
+
+#[derive(Clone, Debug, Default)]
+enum Step {
+    #[default]
+    Idle,
+    Locating,
+    Listing(View),
+    /// These partitions, with the offsets that their topics have gained. Those may be markers.
+    Reading(Vec<(TopicId, i32, u64)>),
+}
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Watch {
+    step: Step,
+    line: Line,
+    locator: Locator,
+    due: Mono,
+    /// Up to where a partition has gained only markers.
+    cleared: BTreeMap<(TopicId, i32), u64>,
+}
+
+fn watched(env: &Env<'_, '_>, source: &Source) -> Vec<(TopicId, String, MirrorTopic)> {
+    let all = env.controller.proposed().mirrored(&source.name);
+    let stopped = all.filter(|(_, entry)| entry.phase == Phase::Stopped && entry.is_watched);
+    stopped.map(|(topic, entry)| (topic.id, topic.name.to_string(), entry.clone())).collect()
+}
+
+impl Watch {
+    pub fn advance(&mut self, env: &mut Env<'_, '_>, source: &Source) {
+        let next = match &mut self.step {
+            Step::Idle if env.is_due(self.due) => Some(self.begin(env, source)),
+            Step::Idle => None,
+            Step::Locating => self.locator.poll(env, source).map(|view| match view {
+                Ok(view) => self.list(env, source, view),
+                Err(_) => Step::Idle,
+            }),
+            Step::Listing(view) => {
+                self.line.poll(env).map(|all| (std::mem::take(view), all)).map(|(view, all)| {
+                    let listed =
+                        view::listed(all.into_iter().filter_map(|reply| reply.result.ok()));
+                    self.on_ends(env, source, &view, &listed)
+                })
+            }
+            Step::Reading(read) => {
+                self.line.poll(env).map(|all| (std::mem::take(read), all)).map(|(read, all)| {
+                    for (one, reply) in read.into_iter().zip(all) {
+                        reply
+                            .result
+                            .into_iter()
+                            .for_each(|response| self.on_records(env, source, one, response));
+                    }
+                    Step::Idle
+                })
+            }
+        };
+        if let Some(step) = next {
+            self.step = step;
+            // A step may have had nothing to ask.
+            env.after_ms(0);
+        }
+    }
+
+    fn begin(&mut self, env: &mut Env<'_, '_>, source: &Source) -> Step {
+        self.due = env.after_interval(1);
+        let (mut names, mut ended) = (Vec::new(), Vec::new());
+        for (id, name, entry) in watched(env, source) {
+            match env.wall().saturating_sub(entry.since_ms)
+                < (INTERVALS * env.interval_ms(1)) as i64
+            {
+                true => names.push(name),
+                false => ended.push((id, MirrorTopic { is_watched: false, ..entry })),
+            }
+        }
+        entries::replace(env, ended);
+        if names.is_empty() {
+            self.cleared.clear();
+            return Step::Idle;
+        }
+        self.locator.ask(env, source, Lane::Watch, Some(names));
+        Step::Locating
+    }
+
+    fn list(&mut self, env: &mut Env<'_, '_>, source: &Source, view: View) -> Step {
+        let all = watched(env, source);
+        let topics = all.iter().filter_map(|(_, name, entry)| {
+            Some((name.as_str(), view.topic(name, entry.source_id).ok()?))
+        });
+        view::ask_for_ends(env, (source, Lane::Watch, &mut self.line), &view, topics, false);
+        Step::Listing(view)
+    }
+
+    fn on_ends(
+        &mut self,
+        env: &mut Env<'_, '_>,
+        source: &Source,
+        view: &View,
+        listed: &Listed,
+    ) -> Step {
+        let (mut read, mut changes) = (Vec::new(), Vec::new());
+        for (id, name, entry) in watched(env, source) {
+            let Ok(topic) = view.topic(&name, entry.source_id) else { continue };
+            let end_of = |index: i32| listed.get(&(name.clone(), index)).copied().unwrap_or(0);
+            let final_of =
+                |index: i32| entry.finals.get(index as usize).map_or(0, |state| state.end);
+            let gained =
+                topic.leaders.keys().map(|index| end_of(*index).saturating_sub(final_of(*index)));
+            let gained = gained.fold(0, u64::saturating_add);
+            if entry.strays > 0 {
+                changes.extend(
+                    (gained > entry.strays)
+                        .then(|| (id, MirrorTopic { strays: gained, ..entry.clone() })),
+                );
+                continue;
+            }
+            for index in topic.leaders.keys().copied() {
+                let from = self.cleared.get(&(id, index)).copied().unwrap_or(final_of(index));
+                let leader = view
+                    .leader(topic, index)
+                    .filter(|_| end_of(index) > from && read.len() < READS_MAX);
+                if let Some((address, _)) = leader {
+                    self.line.send(
+                        env,
+                        source,
+                        Lane::Watch,
+                        address,
+                        &fetch(entry.source_id, index, from),
+                    );
+                    read.push((id, index, gained));
+                }
+            }
+        }
+        entries::replace(env, changes);
+        Step::Reading(read)
+    }
+
+    fn on_records(
+        &mut self,
+        env: &mut Env<'_, '_>,
+        source: &Source,
+        (id, index, gained): (TopicId, i32, u64),
+        response: FetchResponse,
+    ) {
+        let Some(data) = response.responses.into_iter().flat_map(|topic| topic.partitions).next()
+        else {
+            return;
+        };
+        let metadata = env.controller.proposed();
+        let entry = metadata
+            .mirrors()
+            .topics
+            .get(&id)
+            .filter(|entry| entry.is_of(&source.name) && entry.strays == 0);
+        let (Some(entry), Some(topic)) = (entry, metadata.topic_by_id(id)) else { return };
+        let end = entry.finals.get(index as usize).map_or(0, |state| state.end);
+        let records = data.records.and_then(|all| all.contiguous()).unwrap_or_default();
+        let batches = split_prefix(records).map(|(batches, _)| batches).unwrap_or_default();
+        let mut later = batches.iter().filter(|batch| batch.next_offset() > end as i64);
+        let is_stray =
+            later.any(|batch| !batch.attributes().control() && batch.records_count() > 0);
+        // What was deleted unseen may have been records.
+        if is_stray || data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE.0 {
+            let what = format!(
+                "the source has taken records for {}-{index} after the cut-over, from offset {end} on. \
+                 They are not here: move their producer, and send them again",
+                topic.name
+            );
+            let changed = vec![(id, MirrorTopic { strays: gained, ..entry.clone() })];
+            env.warn(&source.name, what);
+            entries::replace(env, changed);
+        } else if let Some(last) = batches.last() {
+            self.cleared.insert((id, index), last.next_offset().max(0) as u64);
+        }
+    }
+}
+
+fn fetch(topic: [u8; 16], partition: i32, offset: u64) -> FetchRequest {
+    let (fetch_offset, partition_max_bytes) = (offset as i64, READ_BYTES);
+    let partitions =
+        vec![FetchPartition { partition, fetch_offset, partition_max_bytes, ..Default::default() }];
+    let topics = vec![FetchTopic { topic_id: Uuid(topic), partitions, ..Default::default() }];
+    FetchRequest { max_bytes: READ_BYTES, topics, ..Default::default() }
+}
