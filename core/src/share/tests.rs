@@ -163,6 +163,7 @@ fn a_stored_pause_goes_on_by_the_wall_clock_but_never_lasts_longer_than_a_new_on
         let mut loaded = stored::decode(&stored::encode(&window)).expect("it has a position");
         let end = loaded.expire(Mono(0), at(wall_ms), counts);
         assert_eq!(end, left_ms.map(|ms| Mono(0).after_ms(ms)));
+        assert_eq!(loaded.version() > loaded.committed(), wall_ms == 0, "only a change is written");
         let next = if left_ms.is_some() { (1..2, 1) } else { (0..1, 2) };
         assert_eq!(fetch(&mut loaded, 2, 1, true), [next]);
     }

@@ -455,24 +455,32 @@ impl Window {
     }
 
     /// Ends the pauses that are over, and resumes those of a decoded window. None lasts longer than
-    /// if it began now, even if another clock has set it or the backoff was lowered.
+    /// if it began now, even if another clock has set it or the backoff was lowered. A shortened
+    /// one is stored, or it would begin again with every load.
     fn update_pauses(&mut self, rules: Rules) {
         if !self.ranges.iter().any(|(_, entry)| matches!(entry.state, State::Paused { .. })) {
             return;
         }
         let Now { mono, wall: wall_now, .. } = rules.now;
+        let mut is_shortened = false;
         self.update(self.start..self.end(), |entry, _| {
             let State::Paused { until, wall } = entry.state else { return entry };
             let left_ms = mutant!(Q14, wall.0.saturating_sub(wall_now.0).max(0) as u64, 0);
             let state = match until.unwrap_or(mono.after_ms(left_ms)) {
                 until if until <= mono => State::Available,
                 until => match rules.backoff.pause_ms(entry.count) {
-                    most if until > mono.after_ms(most) => rules.paused(most),
+                    most if until > mono.after_ms(most) => {
+                        is_shortened = true;
+                        rules.paused(most)
+                    }
                     _ => State::Paused { until: Some(until), wall },
                 },
             };
             Entry { state, ..entry }
         });
+        if is_shortened {
+            self.touch();
+        }
     }
 
     /// Ends the locks and the pauses that have expired. Returns when the next one does.
