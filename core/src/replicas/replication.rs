@@ -72,7 +72,7 @@ impl Replicas {
             return Received::Dropped;
         };
         if let Body::Append(append) = &mut message.body {
-            keep_what_fits(&mut batches, &mut append.span, self.store.storage.room_bytes());
+            keep_what_fits(&mut batches, &mut append.span, &self.store.storage);
             let (own, span) = (partition.replicated.replica.log(), append.span);
             let same = own.agrees(Span { from: span.from.max(own.start()), ..span });
             keep_what_joins(&mut batches, &mut append.span, same);
@@ -508,9 +508,10 @@ fn is_hole(storage: &Storage, log: LogId, span: Span) -> bool {
 }
 
 /// Keeps the batches that fit, and at least one. The leader sends the others again.
-fn keep_what_fits(batches: &mut Vec<Batch>, span: &mut Span, mut room: u64) {
+fn keep_what_fits(batches: &mut Vec<Batch>, span: &mut Span, storage: &Storage) {
+    let mut room = storage.room_bytes();
     let fits = |batch: &&Batch| {
-        let bytes = batch.header().size() as u64;
+        let bytes = storage.charge(batch.header().size());
         let is_in = bytes <= room;
         room = room.saturating_sub(bytes);
         is_in

@@ -361,6 +361,13 @@ impl Journal {
         ring.saturating_sub(self.reserve()).min(self.config.queue_bytes_max.saturating_sub(held))
     }
 
+    /// How much of [`Journal::room`] a batch takes among many: its frame, its entries in two
+    /// footers, and its share of the padding. Of two successive groups, one is at least half full.
+    pub fn charge(&self, batch_bytes: usize) -> u64 {
+        let bytes = (batch_bytes + frame::FRAME_HEAD_BYTES + 2 * frame::IDENTITY_BYTES) as u64;
+        bytes + 2 * bytes / self.group_blocks_max() as u64
+    }
+
     /// Bytes of the ring that hold groups which no checkpoint covers yet.
     pub fn used(&self) -> u64 {
         self.ring.used()

@@ -104,6 +104,11 @@ impl Storage {
         backlog.min(self.journal.room().saturating_sub(self.held.bytes))
     }
 
+    /// How much of [`Storage::room_bytes`] a batch may take.
+    pub fn charge(&self, batch_bytes: usize) -> u64 {
+        self.journal.charge(batch_bytes)
+    }
+
     /// How far segments may be behind. Less and less as the ring fills up: a checkpoint that would
     /// empty it waits for what they are behind.
     fn backlog_bytes_max(&self) -> u64 {
