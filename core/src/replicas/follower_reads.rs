@@ -6,9 +6,12 @@ use crate::partition::Partition;
 use crate::seam::{DiskResult, NodeId};
 use bytes::Bytes;
 use sordini_btree::BTreeMap;
-use sordini_log::{LogId, Offset};
+use sordini_log::{LogId, Offset, Segment};
 use sordini_raft::consensus::{Body, Holding, Message, ReplicaId, Span};
 use sordini_wire::batch::Batch;
+
+/// The least that is read for a repair.
+const REPAIR_BYTES_MIN: u32 = 4096;
 
 /// The reads in flight, at most one for each replica, with the message that their batches go with.
 #[derive(Clone, Debug, Default)]
@@ -54,7 +57,10 @@ impl FollowerReads {
         }
         let mut reader = LogReader::new(reads.storage, log);
         reader.skip_to(Offset(span.from));
-        reader.piece_bytes = bytes_max;
+        reader.piece_bytes = match message.body {
+            Body::Answer { .. } => bytes_max.min(repair_bytes(reads.storage.segments(log), span)),
+            _ => bytes_max,
+        };
         let piece = reads.read_next(ctx, &mut reader, Ticket::Follower(log, to));
         self.on_piece(reads, flow, (reader, message), piece)
     }
@@ -88,6 +94,15 @@ impl FollowerReads {
             Piece::Again | Piece::Lost { .. } | Piece::End => None,
         }
     }
+}
+
+/// Twice the likely size of a range. A replica asks for each corrupt range by itself, and most are
+/// a single batch. If this is too little, it asks for the rest.
+fn repair_bytes(segments: &[Segment], span: Span) -> u32 {
+    let segment = segments.get(segments.partition_point(|segment| segment.next.0 <= span.from));
+    let per_offset = segment.map_or(0, |s| s.bytes.div_ceil((s.next.0 - s.base.0).max(1)));
+    let bytes = span.to.saturating_sub(span.from).saturating_mul(2 * per_offset);
+    u32::try_from(bytes).unwrap_or(u32::MAX).max(REPAIR_BYTES_MIN)
 }
 
 /// Fits a message to the batches that were read for it, unless it has become invalid meanwhile.
