@@ -127,6 +127,7 @@ impl Scrub {
             self.due = cx.now().after_ms(round_ms);
             let view = View { metadata: &replicas.metadata, index };
             self.losses.prune(view);
+            self.reader.prune(view);
             if owns_store {
                 self.begin_round(&mut replicas.store_tasks, view, cx, round_ms);
                 self.losses.request_repairs(replicas, cx, out);

@@ -1,14 +1,21 @@
 //! Reads large objects whole, one at a time and in small slices.
 
+use super::View;
 use super::check::{Check, Object, Part, Span};
 use crate::seam::store::{StoreOk, StoreRequest, StoreResult};
+use sordini_btree::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
+
+/// The most objects that wait. Passes offer them in the same order and at the same pace, so with
+/// few places the same ones would be chosen every time.
+const WAITING_MAX: usize = 128;
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reader {
     current: Option<Reading>,
-    /// Of the objects that were offered meanwhile, the one whose key follows the last.
-    next: Option<Reading>,
+    /// Of the objects that were offered, those whose keys follow the last, cyclically.
+    waiting: BTreeMap<String, Reading>,
     last_key: String,
     /// The size of the slice in flight.
     asked: Option<u64>,
@@ -27,13 +34,27 @@ struct Reading {
 impl Reader {
     /// These parts of an object have not been verified.
     pub fn offer(&mut self, object: Object, spans: Vec<Span>) {
-        let key = object.key();
-        let is_first = |other: &Reading| {
-            (key <= self.last_key, &key) < (other.key <= self.last_key, &other.key)
-        };
-        if !spans.is_empty() && self.next.as_ref().is_none_or(is_first) {
-            self.next = Some(Reading { object, key, spans, read: (0, 0) });
+        if spans.is_empty() {
+            return;
         }
+        let key = object.key();
+        self.waiting.insert(key.clone(), Reading { object, key, spans, read: (0, 0) });
+        if self.waiting.len() > WAITING_MAX {
+            let passed = self.waiting.range(..=self.last_key.clone()).next_back();
+            let farthest = passed.or(self.waiting.last_key_value()).map(|(key, _)| key.clone());
+            self.waiting.remove(&farthest.expect("some wait"));
+        }
+    }
+
+    /// Forgets the objects that may be deleted.
+    pub fn prune(&mut self, view: View<'_>) {
+        self.waiting.retain(|_, reading| reading.object.is_needed(view));
+    }
+
+    fn take_next(&mut self) -> Option<Reading> {
+        let mut later = self.waiting.range((Excluded(self.last_key.clone()), Unbounded));
+        let key = later.next().or(self.waiting.first_key_value())?.0.clone();
+        self.waiting.remove(&key)
     }
 
     /// The next slice, unless one is in flight.
@@ -41,7 +62,7 @@ impl Reader {
         if self.asked.is_some() {
             return None;
         }
-        self.current = self.current.take().or_else(|| self.next.take());
+        self.current = self.current.take().or_else(|| self.take_next());
         let Reading { key, spans, read, .. } = self.current.as_ref()?;
         let span = spans.last()?;
         let len = (span.len - read.0).min(bytes_max);
