@@ -4,6 +4,7 @@
 
 use super::groups::{Commits, Ends};
 use super::kafka::KafkaLog;
+use super::tiered::FirstMarkers;
 use super::{batches, replicas};
 use crate::bucket::chunks;
 use crate::disk::{Disk, File};
@@ -86,6 +87,8 @@ pub struct Moved {
     pub ended: Vec<(i64, u64, Marker)>,
     /// The committed offsets, in a partition of `__consumer_offsets`.
     pub commits: Option<Commits>,
+    /// The markers that may end transactions of its chunks, if it has any.
+    pub markers: Option<FirstMarkers>,
 }
 
 /// A move under way.
@@ -108,6 +111,7 @@ struct Move<'a> {
     saved: Saved,
     producer_id: i64,
     commits: Option<Commits>,
+    markers: Option<FirstMarkers>,
     /// The producers whose open transaction may have had its marker in data that is missing, with
     /// their epochs then.
     doubtful: BTreeMap<i64, i16>,
@@ -143,6 +147,7 @@ fn copy_from(
     let Job { dir, topic, index, cut, .. } = job;
     let mut copy = Move::new(host, data, dir, *topic)?;
     copy.commits = ends.map(|_| Commits::default());
+    copy.markers = (!job.from.tiered.chunks.is_empty()).then(FirstMarkers::default);
     let (start, until) = (from.first(), cut.and_then(|cut| cut.end));
     let (mut gap, mut is_compacted) = (None, job.is_compacted);
     let damage = read(host, from, course, &mut |batch, origin| {
@@ -196,7 +201,9 @@ fn copy_from(
     let clamps = copy.commits.as_mut().zip(ends).map(|(all, ends)| all.clamp(ends, host.now_ms()));
     clamps.into_iter().flatten().try_for_each(|batch| copy.append(batch))?;
     copy.finish(copy.saved.end.0)?;
-    let Move { segments, saved, producer_id, records, commits, doubted, dir: path, .. } = copy;
+    let Move {
+        segments, saved, producer_id, records, commits, markers, doubted, dir: path, ..
+    } = copy;
     host.disk().sync(&path)?;
     // A log without segments has no offsets to read.
     let start = if segments.is_empty() { saved.end.0 } else { start };
@@ -210,7 +217,19 @@ fn copy_from(
         ..empty_log(dir.clone(), *topic, *index)
     };
     let (damage, repairs) = (damage.places, from.repairs.clone());
-    Ok(Moved { log, saved, producer_id, damage, records, repairs, doubted, gap, ended, commits })
+    Ok(Moved {
+        log,
+        saved,
+        producer_id,
+        damage,
+        records,
+        repairs,
+        doubted,
+        gap,
+        ended,
+        commits,
+        markers,
+    })
 }
 
 fn read<'a>(
@@ -264,6 +283,7 @@ impl<'a> Move<'a> {
             saved: Saved::default(),
             producer_id: -1,
             commits: None,
+            markers: None,
             doubtful: BTreeMap::new(),
             doubted: Vec::new(),
         })
@@ -374,6 +394,7 @@ impl<'a> Move<'a> {
         let mut known = batch.bytes()[..len].to_vec();
         known[LENGTH].copy_from_slice(&((len - LENGTH.end) as u32).to_be_bytes());
         let known = Batch::parse(Bytes::from(known)).context("a header")?;
+        self.markers.iter_mut().for_each(|markers| markers.see(&known));
         self.saved.replay(&known, at, self.producers_max);
         self.saved.transactions.committed(self.saved.end);
         Ok(())

@@ -110,8 +110,11 @@ impl World {
             let transactional = batches.iter().filter(|b| whole && b.attributes().transactional());
             let last: BTreeMap<i64, bool> =
                 transactional.map(|b| (b.producer_id(), b.attributes().control())).collect();
+            // A restore reads no chunk, so it also lists markers that may end nothing.
+            let is_restored = chunk.name.owner < self.store.owner;
             for (id, has_ended) in last {
-                if has_ended == manifest.markers.iter().any(|marker| marker.producer_id == id) {
+                let is_listed = manifest.markers.iter().any(|marker| marker.producer_id == id);
+                if has_ended == is_listed && !(is_listed && is_restored) {
                     return Err(Failure::new(
                         TIERS,
                         format!("the marker of producer {id} in {manifest:?}"),

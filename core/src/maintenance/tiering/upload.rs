@@ -73,8 +73,9 @@ struct Reading {
     appended_ms: i64,
     reader: LogReader,
     builder: ChunkBuilder,
-    /// The epochs of the producers with an open transaction where the chunk ends so far.
-    writers: BTreeMap<i64, i16>,
+    /// The transactions that are open where the chunk ends so far, by producer. Those of earlier
+    /// chunks keep their outcome, since a restored log may not know their records.
+    writers: BTreeMap<i64, PendingMarker>,
 }
 
 impl Uploads {
@@ -316,7 +317,9 @@ impl Uploads {
             if batch.attributes().control() {
                 reading.writers.remove(&batch.producer_id());
             } else if batch.attributes().transactional() {
-                reading.writers.insert(batch.producer_id(), batch.producer_epoch());
+                let (producer_id, producer_epoch) = (batch.producer_id(), batch.producer_epoch());
+                let marker = PendingMarker { producer_id, producer_epoch, is_aborted: false };
+                reading.writers.insert(producer_id, marker);
             }
             reading.builder.push(batch);
         }
@@ -364,7 +367,7 @@ fn begin(
         appended_ms: old.map_or(extent.appended.0, |old| old.appended_ms),
         reader: LogReader::new(replicas.storage(), log),
         builder: ChunkBuilder::new(cx.local.limits.chunk_block_bytes),
-        writers: manifest.markers.iter().map(|m| (m.producer_id, m.producer_epoch)).collect(),
+        writers: manifest.markers.iter().map(|m| (m.producer_id, *m)).collect(),
     };
     reading.reader.skip_to(base);
     let bytes = old.filter(|old| !old.is_gap()).map_or(extent.bytes, |old| old.bytes);
@@ -426,10 +429,9 @@ impl Reading {
         });
         let later: BTreeSet<i64> =
             aborted.iter().filter(|a| a.marker >= next).map(|a| a.producer_id).collect();
-        let marker = |(producer_id, producer_epoch)| PendingMarker {
-            producer_id,
-            producer_epoch,
-            is_aborted: later.contains(&producer_id),
+        let marker = |(producer_id, known): (i64, PendingMarker)| PendingMarker {
+            is_aborted: known.is_aborted || later.contains(&producer_id),
+            ..known
         };
         let markers = self.writers.into_iter().map(marker).collect();
         let (chunk, body) = self.builder.finish(name, self.appended_ms, aborted);
