@@ -7,7 +7,7 @@ use crate::import::kafka::KafkaLog;
 use anyhow::{Result, ensure};
 use bytes::{Buf, Bytes};
 use sordini_core::chunk::{Block, Footer};
-use sordini_core::metadata::remote::Chunk;
+use sordini_core::metadata::remote::{Chunk, ChunkName};
 use sordini_wire::batch::Batch;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -80,22 +80,44 @@ pub fn last_batch(host: &dyn Host, key: &str, chunk: &Chunk) -> Result<Option<Ba
 /// The last batch of a chunk that no manifest describes; `None` if it is missing or corrupt.
 pub fn last_unlisted_batch(host: &dyn Host, key: &str) -> Result<Option<Batch>> {
     reread(host, &REREAD_MS, &|| {
-        let Some(end) = measure(host, key)?.and_then(|size| size.checked_sub(4)) else {
-            return Ok(None);
-        };
-        let len = slice(host, key, end, 4)?.and_then(|mut bytes| bytes.try_get_u32().ok());
-        let is_possible = |len: &u64| (1..=FOOTER_BYTES_MAX.min(end)).contains(len);
-        let Some(len) = len.map(u64::from).filter(is_possible) else { return Ok(None) };
-        let bytes = end + 4 - len;
-        let footer = slice(host, key, bytes, len)?.unwrap_or_default();
-        // Nothing has the footer's checksum, but the block must have the one in it.
-        let chunk = Chunk { bytes, footer_crc: crc32fast::hash(&footer), ..Chunk::default() };
-        let Some(block) = Footer::verify(&chunk, &footer).and_then(|mut found| found.blocks.pop())
-        else {
-            return Ok(None);
-        };
+        let last = unlisted_footer(host, key)?.and_then(|(_, mut footer)| footer.blocks.pop());
+        let Some(block) = last else { return Ok(None) };
         Ok(batches_of(host, key, &block)?.and_then(|mut batches| batches.pop()))
     })
+}
+
+/// A chunk that no manifest describes, and its batches; `None` if it is missing or corrupt. The
+/// time of its last append is not stored in it.
+pub fn read_unlisted(
+    host: &dyn Host,
+    key: &str,
+    name: ChunkName,
+) -> Result<Option<(Chunk, Vec<Batch>)>> {
+    let found = reread(host, &REREAD_MS, &|| unlisted_footer(host, key))?;
+    let Some((chunk, Footer { blocks, .. })) = found else { return Ok(None) };
+    let Some(last) = blocks.last() else { return Ok(None) };
+    let max_timestamp = blocks.iter().map(|block| block.max_timestamp).fold(i64::MIN, i64::max);
+    let chunk = Chunk { name, next: last.next, max_timestamp, ..chunk };
+    let batches = get(host, key, 0..size(&chunk), &|bytes| verify(&chunk, &bytes))?;
+    let ends_there =
+        |all: &Vec<Batch>| all.last().is_some_and(|b| b.next_offset() == last.next.wire());
+    Ok(batches.filter(ends_there).map(|batches| (chunk, batches)))
+}
+
+/// The footer of such a chunk, with the sizes and the checksum that a manifest would have.
+fn unlisted_footer(host: &dyn Host, key: &str) -> Result<Option<(Chunk, Footer)>> {
+    let Some(end) = measure(host, key)?.and_then(|size| size.checked_sub(4)) else {
+        return Ok(None);
+    };
+    let len = slice(host, key, end, 4)?.and_then(|mut bytes| bytes.try_get_u32().ok());
+    let is_possible = |len: &u32| (1..=FOOTER_BYTES_MAX.min(end)).contains(&u64::from(*len));
+    let Some(footer_bytes) = len.filter(is_possible) else { return Ok(None) };
+    let bytes = end + 4 - u64::from(footer_bytes);
+    let footer = slice(host, key, bytes, footer_bytes.into())?.unwrap_or_default();
+    // Nothing has the footer's checksum, but the blocks must have those in it.
+    let footer_crc = crc32fast::hash(&footer);
+    let chunk = Chunk { bytes, footer_bytes, footer_crc, ..Chunk::default() };
+    Ok(Footer::verify(&chunk, &footer).map(|footer| (chunk, footer)))
 }
 
 /// The size of an object, by bisection: neither a listing nor a response has it.

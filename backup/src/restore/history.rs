@@ -5,7 +5,7 @@ use super::choice::without_tails;
 use super::later::name_of;
 use super::salvage::Layout;
 use super::takeover::{self, Newest};
-use super::{Access, Found, Point};
+use super::{Access, Found, Point, replacements};
 use crate::bucket::claim::{self, Succession};
 use crate::bucket::inventory::Inventory;
 use crate::bucket::point::Index;
@@ -44,7 +44,7 @@ pub(super) fn attach(
     join(found);
     let donor = newest.point.filter(|point| point.header.id.owner == own.number);
     let donors = Vec::from_iter(donor.map(|point| without_tails(&point.index)));
-    mend(host, found, &survey, &donors)?;
+    mend(host, found, &survey, own.number, donors)?;
     found.source.store = Some(Succession::new(host, own, access, survey)?);
     Ok(())
 }
@@ -73,7 +73,13 @@ fn join(Found { metadata, logs, source, .. }: &mut Found) {
 }
 
 /// Replaces the chunks that the store no longer has: by merged or repaired ones, or else by gaps.
-fn mend(host: &dyn Host, found: &mut Found, survey: &Survey, donors: &[Index]) -> Result<()> {
+fn mend(
+    host: &dyn Host,
+    found: &mut Found,
+    survey: &Survey,
+    owner: u64,
+    mut donors: Vec<Index>,
+) -> Result<()> {
     let Found { metadata, logs, source, lost, .. } = found;
     let tiered = logs.iter_mut().filter(|(_, log)| !log.tiered.chunks.is_empty());
     let entry = |manifest: Manifest| {
@@ -82,12 +88,19 @@ fn mend(host: &dyn Host, found: &mut Found, survey: &Survey, donors: &[Index]) -
     };
     let all = tiered.map(|(&(id, n), log)| ((id, n as i32), entry(log.tiered.clone()), log));
     let (all, mut inventory): (Vec<_>, _) = (all.collect(), Inventory::new(survey));
+    let mut has_searched = false;
     let layouts = loop {
-        let layouts = all.iter().map(|(at, entry, _)| Layout::of(*at, entry, donors, &inventory));
+        let layouts = all.iter().map(|(at, entry, _)| Layout::of(*at, entry, &donors, &inventory));
         let layouts: Vec<Layout> = layouts.collect();
-        if !inventory.look_for(host, layouts.iter().flat_map(Layout::objects))? {
+        if inventory.look_for(host, layouts.iter().flat_map(Layout::objects))? {
+            continue;
+        }
+        if std::mem::replace(&mut has_searched, true) || !layouts.iter().any(Layout::has_losses) {
             break layouts;
         }
+        let each =
+            all.iter().zip(&layouts).map(|((at, entry, _), one)| (*at, &entry.manifest, one));
+        donors.extend(replacements::find(host, survey, owner, each)?);
     };
     for ((place, entry, log), layout) in all.into_iter().zip(layouts) {
         log.tiered = layout.manifest(&entry.manifest);

@@ -11,6 +11,7 @@ mod directory;
 mod history;
 mod later;
 mod plan;
+mod replacements;
 mod rewind;
 mod salvage;
 mod takeover;

@@ -137,6 +137,7 @@ impl Trial<'_> {
         // An unclean election takes back what was committed.
         let is_unclean = self.world(|world| world.scenario.text.contains("unclean"));
         let mut promise = self.world(|world| Promise::of(world));
+        let listed = self.world(|world| world.store.listed.1.clone());
         self.world(World::heal);
         let age = self.faults().filter(|_| !is_unclean).map_or(0, |faults| faults.age);
         if matches!(self.tool, Tool::Backup | Tool::Import) {
@@ -192,6 +193,7 @@ impl Trial<'_> {
         let restored = self.serve()?;
         for (place, log) in &mut original {
             log.holes = self.machine.store.borrow().losses.offsets(*place);
+            log.holes.extend(self.hidden_replacements(*place, &listed));
         }
         if self.access == Access::TakeOver && !is_unclean && excuses.lossy.is_none() {
             self.check_nothing_later(&original, &restored)?;

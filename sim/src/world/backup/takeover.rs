@@ -9,7 +9,7 @@ use crate::store::objects::{self, Kind};
 use crate::world::{Death, World};
 use sordini_backup::import::Target;
 use sordini_backup::restore::{Access, Plan};
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::metadata::remote::{CutId, Heartbeat};
 use sordini_core::metadata::{PartitionId, is_internal};
 use std::ops::Range;
@@ -60,6 +60,27 @@ impl Trial<'_> {
 
     pub(super) fn has_losses(&self) -> bool {
         self.machine.store.borrow().losses.has(Kind::Everything)
+    }
+
+    /// What a restore has given up because false listings may have hidden the chunks that have
+    /// replaced those in `listed`.
+    pub(super) fn hidden_replacements(
+        &self,
+        place: PartitionId,
+        listed: &BTreeSet<String>,
+    ) -> Vec<Range<u64>> {
+        if self.machine.false_listings.get() == 0 {
+            return Vec::new();
+        }
+        let (store, announced) = (self.machine.store.borrow(), self.announced.borrow());
+        let newer = store.listed.1.iter().filter(|key| !listed.contains(*key));
+        let newer = newer.filter_map(|key| objects::offsets(key, store.intact(key)?));
+        let newer: Vec<_> = newer.filter(|(at, _)| *at == place).collect();
+        let lost = announced.lost.iter().filter(|(at, _)| *at == place);
+        let both = lost.flat_map(|(_, lost)| {
+            newer.iter().map(|(_, new)| lost.start.max(new.start)..lost.end.min(new.end))
+        });
+        both.filter(|offsets| !offsets.is_empty()).collect()
     }
 
     /// Whether an error rightly asks for `--force`, because a lost claim may have silenced the cluster.
