@@ -17,6 +17,7 @@ use crate::scenario::{BadInput, Params};
 use plans::Goal;
 pub(crate) use procedures::Setting;
 use procedures::{PROCEDURES, Task};
+use sordini_core::metadata::ResourceKind;
 use sordini_wire::message::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
@@ -201,9 +202,12 @@ impl Load for Operator {
                 self.tasks.pop_front_if(|task| matches!(task, Task::Plan(_)));
                 moves::outcome(asked, answer)
             }
-            Step::Alter(_) => {
+            Step::Alter(setting) => {
                 let response: IncrementalAlterConfigsResponse =
                     wire::decoded(answer, asked.version)?;
+                // A controller without tiered storage accepts no settings of a tiered topic.
+                let is_keyless = setting.resource.kind == ResourceKind::Topic
+                    && ctx.ledger.causes.was_any_keyless(asked.at);
                 match response.responses.first().map_or(7, |done| done.error_code) {
                     0 => {
                         self.tasks.pop_front();
@@ -215,6 +219,7 @@ impl Load for Operator {
                         self.tasks.retain(|task| !matches!(task, Task::AwaitRemoval(_)));
                         Ok(Outcome::Refused(code))
                     }
+                    40 if is_keyless => Ok(Outcome::Refused(40)),
                     code @ (7 | 41) => Ok(Outcome::Unknown(code)),
                     _ => Err(Failure::new("legal_answers", format!("a setting got {response:?}"))),
                 }

@@ -374,6 +374,10 @@ impl Reader {
             world.run_until(PATIENCE, "liveness", "an election", |w| w.leader(log).is_some())?;
             let leader = world.leader(log).expect("it was waited for");
             let (node, partition) = (leader.id, &leader.shard.node().partitions()[&log]);
+            // Retention has overtaken the reader, and may have deleted markers.
+            if self.next < partition.log_start().0 {
+                self.end_open_transactions();
+            }
             self.skip_to(partition.log_start().0);
             if self.next >= partition.end().0 {
                 return self.agrees().map_err(|what| failure(format!("{topic}-{index}: {what}")));
@@ -420,17 +424,21 @@ impl Reader {
         Err(failure(format!("{topic}-{index} cannot be read at offset {}", self.next)))
     }
 
-    /// Of a transaction that is open before lost records, only the broker's verdict is known.
     fn skip_to(&mut self, offset: u64) {
         let skipped = self.next..offset;
         if self.lost.iter().any(|lost| lost.start.max(self.next) < lost.end.min(offset)) {
             self.log.gaps.push(skipped);
-            for offset in std::mem::take(&mut self.open).into_values().flatten() {
-                let record = self.log.records.get_mut(&offset).expect("it was read");
-                record.outcome = Some((self.verdicts.get(&offset) == Some(&false), LOST_MARKER));
-            }
+            self.end_open_transactions();
         }
         self.next = self.next.max(offset);
+    }
+
+    /// Of a transaction that is open before missing records, only the broker's verdict is known.
+    fn end_open_transactions(&mut self) {
+        for offset in std::mem::take(&mut self.open).into_values().flatten() {
+            let record = self.log.records.get_mut(&offset).expect("it was read");
+            record.outcome = Some((self.verdicts.get(&offset) == Some(&false), LOST_MARKER));
+        }
     }
 
     fn take(&mut self, data: &PartitionData, is_committed: bool) -> Result<(), Failure> {
