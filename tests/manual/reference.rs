@@ -151,7 +151,7 @@ fn by_reason(keys: impl Iterator<Item = (String, &'static str)>) -> String {
 }
 
 fn restricted_keys() -> String {
-    by_reason(broker_keys().filter_map(|row| {
+    list(broker_keys().filter_map(|row| {
         let Fate::Fixed(satisfied) = row.fate else { return None };
         let accepted = match satisfied {
             Satisfied::Default => default(row),
@@ -162,14 +162,19 @@ fn restricted_keys() -> String {
             Satisfied::AtLeast(min) => format!("at least {min}"),
             Satisfied::All => "any".into(),
         };
-        // A semicolon introduces the remedy, which the error for a refused value shows.
-        let reason = row.doc.split_once("; ").map_or(row.doc, |(reason, _)| reason);
-        Some((format!("{} ({accepted})", code(row.name)), reason))
+        Some(format!("{} ({accepted})", code(row.name)))
     }))
 }
 
-fn keys_without_effect(fate: Fate) -> String {
-    by_reason(broker_keys().filter(|row| row.fate == fate).map(|row| (code(row.name), row.doc)))
+fn warned_keys() -> String {
+    let rows = broker_keys().filter(|row| row.fate == Fate::Warned);
+    by_reason(rows.map(|row| (code(row.name), row.doc)))
+}
+
+/// Only the names: `sordini config check` gives the reasons for the keys that a file has.
+fn irrelevant_keys() -> String {
+    let rows = broker_keys().filter(|row| row.fate == Fate::Irrelevant);
+    wrap(&codes(rows.map(|row| row.name)), "")
 }
 
 #[test]
@@ -180,8 +185,8 @@ fn the_configuration_reference_matches_the_key_tables() {
         ("dynamic keys", obeyed_keys(true)),
         ("static keys", obeyed_keys(false)),
         ("restricted keys", restricted_keys()),
-        ("warned keys", keys_without_effect(Fate::Warned)),
-        ("irrelevant keys", keys_without_effect(Fate::Irrelevant)),
+        ("warned keys", warned_keys()),
+        ("irrelevant keys", irrelevant_keys()),
     ];
     expect("docs/config-reference.md", &sections);
 }
