@@ -2,9 +2,10 @@
 
 use crate::audit::AuditLog;
 use crate::jwks::Refetch;
+use crate::sources::SourceThreads;
 use sordini_core::seam::{Completion, Fact, FileSlice, Mono, Now, Wall};
 use sordini_disk::{FileReader, RealDisk};
-use sordini_net::{Host, ReadReply};
+use sordini_net::{Host, ReadReply, Sources};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Rejected clients logged per [`CLIENT_LOG_WINDOW`], so that a retrying client cannot flood the
@@ -23,6 +24,8 @@ pub struct DiskHost {
     rejected: (Instant, u32),
     /// Requests a JWKS refresh when a token names an unknown key.
     pub refetch: Refetch,
+    /// Until the event loop takes it.
+    pub sources: Option<SourceThreads>,
     audit: AuditLog,
 }
 
@@ -36,6 +39,7 @@ impl DiskHost {
             read_only: false,
             rejected: (started, 0),
             refetch: Refetch::default(),
+            sources: None,
             audit,
         }
     }
@@ -97,6 +101,10 @@ impl Host for DiskHost {
 
     fn certificate_refused(&mut self, peer: std::net::SocketAddr, why: &str) {
         self.audit.failed_login(peer.ip(), "TLS", why);
+    }
+
+    fn sources(&mut self) -> Option<Box<dyn Sources>> {
+        Some(Box::new(self.sources.take()?))
     }
 
     fn fact(&mut self, fact: Fact) {

@@ -42,6 +42,7 @@ pub mod readiness;
 mod recording;
 pub mod report;
 mod server;
+mod sources;
 mod stages;
 mod startup_signals;
 mod storage;

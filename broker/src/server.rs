@@ -17,6 +17,7 @@ use crate::monitor::Monitor;
 use crate::readiness::{Gate, Status, StatusCell};
 use crate::recording::RecordingFile;
 use crate::report::{ReportChannel, Reporting};
+use crate::sources::{self, CredentialStore, SourceThreads};
 use crate::stages::CommitTimes;
 use crate::startup_signals::StartupSignals;
 use crate::store::{self, StoreChoice};
@@ -208,6 +209,7 @@ impl Bound {
         let storage = storage::config(config, *memory);
         let reserved = descriptors + network_threads::DESCRIPTORS * options.network_threads as u64;
         let reserved = reserved + if config.remote.is_enabled { store::DESCRIPTORS } else { 0 };
+        let reserved = reserved + sources::descriptors(disk.descriptors().limit);
         options.connections_max =
             descriptors::connections_max(config, disk.descriptors(), &storage, reserved)?;
         // Only now, because it may be inside the data directory.
@@ -352,7 +354,10 @@ impl Server {
         let commits = CommitTimes::default();
         let times = commits.clone();
         disk.time_commits(Box::new(move |write, sync| times.add(write, sync)));
+        let descriptors = sources::descriptors(disk.descriptors().limit);
         let mut host = DiskHost::new(disk, setup.started, setup.audit.clone());
+        let credentials = CredentialStore::Directory(setup.data.clone());
+        host.sources = Some(SourceThreads::new(credentials, descriptors));
         let (gate, log) = (setup.gate(on_ready), ClusterLog::new(setup.options.peers.clone()));
         host.refetch = jwks::follow(&setup.config, &setup.waker)?;
         setup.certificates.watch()?;

@@ -1,8 +1,9 @@
-//! Administration: topics, configs, groups and balancing.
+//! Administration: topics, configs, groups, balancing and mirrors.
 
 pub mod balance;
 mod configs;
 pub mod groups;
+pub mod mirror;
 mod topics;
 
 pub use configs::{

@@ -4,6 +4,10 @@
 //! arrive in request order, so [`Connection::send`] and [`Connection::receive`] can pipeline
 //! requests.
 
+mod raw;
+
+pub use raw::RawConnection;
+
 use super::request::Request;
 use super::transport::Transport;
 use super::{Address, Security};
@@ -85,6 +89,9 @@ pub struct Connection {
     is_broken: bool,
     /// The current read timeout.
     read_timeout: Duration,
+    response_bytes_max: usize,
+    /// How long its SASL session lasts, if that ends.
+    pub(crate) session_lifetime: Option<Duration>,
     /// See [`crate::Cluster::set_origin`].
     pub(crate) origin: Option<(IpAddr, u64)>,
 }
@@ -102,7 +109,8 @@ impl Connection {
         // Sockets reject a zero timeout.
         let wait = wait.max(Duration::from_millis(1));
         let stream = address.connect(wait.min(CONNECT_TIMEOUT))?;
-        let mut connection = Connection::over(security.link(stream, address)?, address, wait)?;
+        let link = security.link(stream, address)?;
+        let mut connection = Connection::over(link, address, wait, RESPONSE_BYTES_MAX)?;
         security.authenticate(&mut connection)?;
         Ok(connection)
     }
@@ -114,12 +122,17 @@ impl Connection {
         let port = stream.peer_addr()?.port();
         stream.set_nodelay(true)?;
         let address = Address { host: "127.0.0.1".into(), port };
-        let mut connection = Connection::over(stream.into(), &address, wait)?;
+        let mut connection = Connection::over(stream.into(), &address, wait, RESPONSE_BYTES_MAX)?;
         broker.login().map_or(Ok(()), |login| login.authenticate(&mut connection))?;
         Ok(connection)
     }
 
-    fn over(link: Transport, address: &Address, wait: Duration) -> Result<Connection> {
+    fn over(
+        link: Transport,
+        address: &Address,
+        wait: Duration,
+        response_bytes_max: usize,
+    ) -> Result<Connection> {
         link.socket().set_write_timeout(Some(RESPONSE_TIMEOUT))?;
         let mut connection = Connection {
             link,
@@ -129,6 +142,8 @@ impl Connection {
             correlation: 0,
             is_broken: false,
             read_timeout: RESPONSE_TIMEOUT,
+            response_bytes_max,
+            session_lifetime: None,
             origin: None,
         };
         connection.set_read_timeout(wait.min(RESPONSE_TIMEOUT))?;
@@ -244,7 +259,7 @@ impl Connection {
     fn response<R: Request>(&mut self, handle: RequestHandle) -> Result<Reader> {
         let frame = match self.is_broken {
             true => Err(io::Error::other("an earlier request on the connection has failed")),
-            false => read_frame(&mut self.link),
+            false => read_frame_within(&mut self.link, self.response_bytes_max),
         };
         self.is_broken = frame.is_err();
         let frame = frame.map_err(|error| {
@@ -323,19 +338,31 @@ fn encode_for<R: Request>(
 
 /// Reads one frame and returns it without its length prefix.
 pub fn read_frame(stream: &mut impl Read) -> io::Result<Bytes> {
+    read_frame_within(stream, RESPONSE_BYTES_MAX)
+}
+
+fn read_frame_within(stream: &mut impl Read, bytes_max: usize) -> io::Result<Bytes> {
+    let length = read_length(stream, bytes_max)?;
+    // Growing would copy a large fetch several times. The cap is for a length that is wrong.
+    read_body(stream, length, length.min(FRAME_RESERVE_MAX))
+}
+
+fn read_length(stream: &mut impl Read, bytes_max: usize) -> io::Result<usize> {
     let mut length = [0; 4];
     stream.read_exact(&mut length)?;
     if let Some(what) = foreign_protocol(length) {
         return Err(io::Error::new(io::ErrorKind::InvalidData, what));
     }
     let length = u32::from_be_bytes(length) as usize;
-    if length > RESPONSE_BYTES_MAX {
-        let why =
-            format!("the response has {length} bytes, more than the limit of {RESPONSE_BYTES_MAX}");
+    if length > bytes_max {
+        let why = format!("the response has {length} bytes, more than the limit of {bytes_max}");
         return Err(io::Error::new(io::ErrorKind::InvalidData, why));
     }
-    // Growing would copy a large fetch several times. The cap is for a length that is wrong.
-    let mut frame = Vec::with_capacity(length.min(FRAME_RESERVE_MAX));
+    Ok(length)
+}
+
+fn read_body(stream: &mut impl Read, length: usize, capacity: usize) -> io::Result<Bytes> {
+    let mut frame = Vec::with_capacity(capacity);
     let read = stream.take(length as u64).read_to_end(&mut frame)?;
     match read == length {
         true => Ok(Bytes::from(frame)),

@@ -15,12 +15,20 @@ pub struct BrokerError {
     pub message: Option<String>,
 }
 
+impl BrokerError {
+    /// Whether the topic is a mirror's copy. Kafka has no error code for that.
+    pub(crate) fn is_of_copy(&self) -> bool {
+        self.code == ErrorCode::NOT_ENOUGH_REPLICAS
+            && self.message.as_deref().is_some_and(|message| message.contains("read-only copy"))
+    }
+}
+
 impl fmt::Display for BrokerError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let message = self.message.as_deref().filter(|message| !message.is_empty());
         write!(f, "cannot {}: {}", self.operation, message.unwrap_or(self.code.message()))?;
         write!(f, " ({} {})", self.code.name(), self.code.0)?;
-        match remedy(self.code, message.is_some()) {
+        match remedy(self.code, message.is_some()).filter(|_| !self.is_of_copy()) {
             Some(remedy) => write!(f, "; {remedy}"),
             None => Ok(()),
         }

@@ -22,6 +22,7 @@ use std::io::{self, Read};
 use std::net::TcpStream;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// TLS and SASL settings. The default is plaintext without authentication.
 #[derive(Clone, Default)]
@@ -238,6 +239,8 @@ fn exchange_token(connection: &mut Connection, user: &str, token: &str) -> Resul
     super::check_code(response.error_code, response.error_message.as_deref(), || {
         "authenticate".into()
     })?;
+    let lifetime_ms = u64::try_from(response.session_lifetime_ms).ok().filter(|ms| *ms > 0);
+    connection.session_lifetime = lifetime_ms.map(Duration::from_millis);
     Ok(String::from_utf8_lossy(&response.auth_bytes).into_owned())
 }
 

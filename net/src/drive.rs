@@ -7,6 +7,7 @@
 
 use crate::alarm::Alarm;
 use crate::network::Network;
+use crate::source::SourceQueue;
 use crate::store::StoreQueue;
 use crate::system::Listeners;
 use crate::waker::LoopWaker;
@@ -36,6 +37,7 @@ pub async fn drive<M: Machine, H: Host>(
         network: Network::new(listeners, waker.clone(), options.clone())?,
         workers: Workers::new(waker.clone(), options.worker_threads),
         store: StoreQueue::new(options.store.clone(), waker.clone()),
+        sources: SourceQueue::new(host.sources(), waker.clone()),
         waker,
         options,
         machine,
@@ -57,6 +59,7 @@ struct Loop<'a, M, H> {
     network: Network,
     workers: Workers,
     store: StoreQueue,
+    sources: SourceQueue,
     alarm: Alarm,
     waker: LoopWaker,
     options: Options,
@@ -104,6 +107,7 @@ impl<M: Machine, H: Host> Loop<'_, M, H> {
             let ok = turn(self.machine, now, &mut events, idle, adapters, &mut self.out);
             drop(events);
             self.store.submit(&mut self.out.store);
+            self.sources.submit(&mut self.out.source);
             let drained = self.tell(ok)?;
             self.network.start_reads(self.host);
             if drained {
@@ -123,6 +127,7 @@ impl<M: Machine, H: Host> Loop<'_, M, H> {
         self.batch.extend(self.completions.drain(..).map(Event::Disk));
         self.workers.done(&mut self.batch);
         self.store.done(&mut self.batch);
+        self.sources.done(&mut self.batch);
         self.alarm.note(now);
         if self.stop.is_none() && self.alarm.rings() {
             self.stop = Some(now + self.options.grace);

@@ -29,7 +29,7 @@
 //! | `conn`, `inflow`, `outflow` | one connection and its two directions |
 //! | `pipe`, `tls` | a socket with or without encryption |
 //! | `workers` | the pools for jobs |
-//! | `store` | requests to the object store |
+//! | `store`, `source` | requests to the object store, and to the sources of mirrors |
 //! | `system` | what all of it stands on: tokio, or tokio simulated |
 //! | `os` | the calls that only Linux has |
 
@@ -50,6 +50,7 @@ mod outflow;
 mod peer_port;
 mod pipe;
 mod resolver;
+mod source;
 mod store;
 mod system;
 mod threads;
@@ -62,6 +63,7 @@ mod workers;
 pub use drive::drive;
 pub use listen::listen;
 pub use peer_port::peer_descriptors;
+pub use source::{SourceReply, Sources};
 pub use store::{ObjectStore, StoreReply};
 #[cfg(madsim)]
 pub use system::Environment;
@@ -107,6 +109,12 @@ pub trait Host {
 
     /// A TLS client has shown no acceptable certificate. The machine never sees its connection.
     fn certificate_refused(&mut self, _peer: std::net::SocketAddr, _why: &str) {}
+
+    /// The adapter for the sources of mirrors, for one run of the loop. Without one, every request
+    /// to a source fails.
+    fn sources(&mut self) -> Option<Box<dyn Sources>> {
+        None
+    }
 }
 
 /// What may be chosen.

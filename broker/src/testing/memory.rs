@@ -3,10 +3,11 @@
 use super::DataImage;
 use super::controls::Controls;
 use crate::jwks::Refetch;
+use crate::sources::{CONNECTIONS_MAX, CredentialStore, SourceThreads};
 use sordini_core::seam::{Completion, DiskError, DiskErrorKind, Fact, FileSlice, Now};
 use sordini_log::disk::{Disk, DiskOk, DiskOp, Done, OpKind};
 use sordini_log::{Mono, Wall};
-use sordini_net::{Host, ReadReply};
+use sordini_net::{Host, ReadReply, Sources};
 use sordini_sim_disk::platter::{Fate, Platter};
 use sordini_wire::batch::{BatchError, BatchView};
 use std::collections::VecDeque;
@@ -49,6 +50,8 @@ pub(super) struct MemoryHost {
     disk: MemoryDisk,
     /// Requests a JWKS refresh when a token names an unknown key.
     pub refetch: Refetch,
+    /// Those of its mirrors, which survive a restart.
+    credentials: CredentialStore,
 }
 
 impl MemoryHost {
@@ -60,6 +63,7 @@ impl MemoryHost {
         MemoryHost {
             disk: MemoryDisk { platter, done, controls, started },
             refetch: Refetch::default(),
+            credentials: CredentialStore::Memory(Arc::default()),
         }
     }
 
@@ -107,6 +111,10 @@ impl MemoryHost {
 
 impl Host for MemoryHost {
     type Disk = MemoryDisk;
+
+    fn sources(&mut self) -> Option<Box<dyn Sources>> {
+        Some(Box::new(SourceThreads::new(self.credentials.clone(), CONNECTIONS_MAX)))
+    }
 
     fn now(&mut self) -> Now {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

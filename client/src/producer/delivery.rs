@@ -9,6 +9,7 @@ use super::limits::TopicLimits;
 use super::sender::{PRODUCE_BY_NAME, identity};
 use super::{Acks, Record};
 use crate::admin::describe_topic;
+use crate::admin::mirror::is_read_only_copy;
 use crate::connection::RequestHandle;
 use crate::time::now_ms;
 use crate::{BrokerError, Cluster, RETRY_BACKOFF, Topic};
@@ -312,7 +313,8 @@ impl Delivery<'_> {
     /// Sets the partition aside if a retry may succeed and cannot duplicate records.
     fn failed(&mut self, queue: &mut Queue, error: &Arc<Error>) {
         let is_safe = self.identity.is_some() || !queue.is_in_doubt;
-        match is_safe && (is_retriable(error) || is_disconnected(error)) {
+        let may_pass = is_retriable(error) && !is_read_only_copy(error) || is_disconnected(error);
+        match is_safe && may_pass {
             true => queue.error = Some(error.clone()),
             false => self.abandon(queue, error),
         }

@@ -141,6 +141,12 @@ impl<C: BorrowMut<Cluster>> Producer<C> {
         self.sender.rejected = offline.map(|partition| partition.index).collect();
     }
 
+    /// Makes records fail at once if the topic is a mirror's copy, instead of waiting for its
+    /// cut-over until the timeout.
+    pub fn reject_read_only_copy(&mut self) {
+        self.sender.awaits_cutover = false;
+    }
+
     /// Why this producer is not idempotent, if it fell back because that was optional.
     pub fn idempotence_denied(&self) -> Option<&anyhow::Error> {
         self.sender.idempotence_denied.as_ref()

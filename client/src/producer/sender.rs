@@ -12,6 +12,7 @@ use super::limits::TopicLimits;
 use super::transaction::PRODUCE_V1;
 use super::{ProducerConfig, produce_request};
 use crate::admin::describe_topic;
+use crate::admin::mirror::is_read_only_copy;
 use crate::available::is_transient;
 use crate::connection::RequestHandle;
 use crate::{BrokerError, Cluster, RETRY_BACKOFF, Topic, check_code, error_code, is_disconnected};
@@ -113,6 +114,8 @@ pub struct Sender<C> {
     pub failed: Option<u64>,
     /// Offline partitions that are not waited for.
     pub rejected: BTreeSet<i32>,
+    /// Whether a mirror's copy is waited for until its cut-over.
+    pub awaits_cutover: bool,
     looked_up: Instant,
 }
 
@@ -145,6 +148,7 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
             summary: Summary::default(),
             failed: None,
             rejected: BTreeSet::new(),
+            awaits_cutover: true,
             looked_up: Instant::now(),
         })
     }
@@ -378,6 +382,9 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
             };
             match ready.and_then(|()| self.store(pending)) {
                 Ok(_) => return Ok(()),
+                Err(error) if is_read_only_copy(&error) && !self.awaits_cutover => {
+                    return Err(self.fail(pending, error));
+                }
                 Err(error) if is_transient(&error) && Instant::now() < deadline => is_broken = true,
                 Err(error) if is_record_error(&error) && pending.ordinals.len() > 1 => {
                     return pending

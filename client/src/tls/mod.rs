@@ -182,7 +182,7 @@ fn versions(
 }
 
 /// The configured private key and certificate chain, if any.
-fn key_pair(keys: &Keys<'_>) -> Result<Option<KeyPair>> {
+pub(crate) fn key_pair(keys: &Keys<'_>) -> Result<Option<KeyPair>> {
     let password = keys("ssl.keystore.password").unwrap_or_default();
     let key_password = keys("ssl.key.password").unwrap_or(password);
     let some = |key| keys(key).filter(|text| !text.is_empty());
@@ -196,7 +196,7 @@ fn key_pair(keys: &Keys<'_>) -> Result<Option<KeyPair>> {
 }
 
 /// The certificates of the configured truststore, if any.
-fn trusted(keys: &Keys<'_>) -> Result<Option<Vec<CertificateDer<'static>>>> {
+pub(crate) fn trusted(keys: &Keys<'_>) -> Result<Option<Vec<CertificateDer<'static>>>> {
     let password = keys("ssl.truststore.password").unwrap_or_default();
     let some = |key| keys(key).filter(|text| !text.is_empty());
     let certificates = match (some("ssl.truststore.location"), some("ssl.truststore.certificates"))

@@ -1,0 +1,108 @@
+//! One connection to a broker of a source, which is opened again whenever it has become unusable.
+
+use anyhow::{Context, Error, Result, anyhow, bail};
+use sordini_client::admin::mirror::SourceProperties;
+use sordini_client::connection::RawConnection;
+use sordini_client::{Address, AuthenticationFailed, Security, error_chain, is_disconnected};
+use sordini_core::api;
+use sordini_core::seam::Hidden;
+use sordini_core::seam::source::{SourceCall, SourceResult};
+use std::io::{self, ErrorKind};
+use std::time::Duration;
+
+/// An error may quote the source, and is passed on in reports.
+const ERROR_CHARS_MAX: usize = 1000;
+const UPDATE: &str = "`sordini mirror update --source-config`";
+
+/// See the module.
+#[derive(Default)]
+pub(super) struct Link {
+    credentials: Option<Hidden>,
+    security: Security,
+    connection: Option<RawConnection>,
+    /// Whether the connection has returned a response.
+    has_responded: bool,
+}
+
+impl Link {
+    pub fn is_connected(&self) -> bool {
+        self.connection.is_some()
+    }
+
+    /// Sends a request at most once.
+    pub fn call(&mut self, call: &SourceCall) -> SourceResult {
+        self.try_call(call).unwrap_or_else(|error| {
+            SourceResult::Failed(error_chain(&error).chars().take(ERROR_CHARS_MAX).collect())
+        })
+    }
+
+    fn try_call(&mut self, call: &SourceCall) -> Result<SourceResult> {
+        let wait = Duration::from_millis(call.timeout_ms);
+        let connection = self.connect(call, wait)?;
+        check_version(connection, call)?;
+        let bytes_max = usize::try_from(call.response_bytes_max).unwrap_or(usize::MAX);
+        let response = connection.call((call.key, call.version), &call.body, wait, bytes_max);
+        let is_first = !std::mem::replace(&mut self.has_responded, true);
+        let error = match response {
+            Ok(body) => return Ok(SourceResult::Response { body, is_first }),
+            Err(error) => error,
+        };
+        self.connection = None;
+        // A SASL listener serves ApiVersions to anyone, and then closes the connection.
+        if is_first && self.security.mechanism().is_none() && is_disconnected(&error) {
+            bail!("{}; if it requires SASL, give a login with {UPDATE}", error_chain(&error));
+        }
+        Err(error)
+    }
+
+    fn connect(&mut self, call: &SourceCall, wait: Duration) -> Result<&mut RawConnection> {
+        if call.credentials != self.credentials {
+            self.connection = None;
+            let read = |bytes: &Hidden| SourceProperties::decode(&bytes.0)?.security();
+            let security = call.credentials.as_ref().map(read).transpose().with_context(|| {
+                format!("the source's properties are unusable; replace them with {UPDATE}")
+            })?;
+            self.security = security.unwrap_or_default();
+            self.credentials.clone_from(&call.credentials);
+        }
+        let connection = match self.connection.take().filter(RawConnection::is_usable) {
+            Some(connection) => connection,
+            None => {
+                self.has_responded = false;
+                let address: Address = call.address.parse()?;
+                let opened = RawConnection::open(&address, &self.security, wait);
+                opened.map_err(|error| explain(error, &address))?
+            }
+        };
+        Ok(self.connection.insert(connection))
+    }
+}
+
+fn check_version(connection: &RawConnection, call: &SourceCall) -> Result<()> {
+    let SourceCall { address, key, version, .. } = call;
+    let name = || api::row(*key).map_or("this API", |row| row.name);
+    match connection.versions(*key) {
+        Some(served) if served.contains(version) => Ok(()),
+        Some(served) if version < served.start() => {
+            bail!("{address} serves {} version {version} no longer: upgrade Sordini", name())
+        }
+        _ => bail!(
+            "{address} does not serve {} version {version}: a mirror needs Kafka 3.9 or later",
+            name()
+        ),
+    }
+}
+
+/// The client's own remedies name the options of commands.
+fn explain(error: Error, address: &Address) -> Error {
+    if error.is::<AuthenticationFailed>() {
+        return anyhow!("{}; give other credentials with {UPDATE}", error_chain(&error));
+    }
+    match error.downcast_ref::<io::Error>().map(io::Error::kind) {
+        Some(kind @ (ErrorKind::ConnectionRefused | ErrorKind::TimedOut)) => anyhow!(
+            "cannot connect to {address}: {kind}; check that the source runs, and that this \
+             cluster's nodes can reach its advertised listeners"
+        ),
+        _ => error,
+    }
+}
