@@ -126,6 +126,9 @@ enum Command {
     /// Show, move and clean the object store of a cluster with tiered storage
     #[command(subcommand, after_help = crate::store::EXAMPLES)]
     Store(crate::store::StoreCommand),
+    /// Copy topics from a running Kafka or Sordini with the same offsets, and cut over to them
+    #[command(subcommand, after_help = crate::mirror::EXAMPLES)]
+    Mirror(crate::mirror::MirrorCommands),
     /// Import the topics, records and consumer groups of a stopped Kafka node
     #[command(after_help = IMPORT_EXAMPLES)]
     Import(import::ImportArgs),
@@ -206,6 +209,7 @@ impl Cli {
             Command::Backup(args) => backup::run(&args),
             Command::Restore(args) => backup::restore::run(&args),
             Command::Store(command) => crate::store::run(&command),
+            Command::Mirror(command) => crate::mirror::run(&command),
             Command::Import(args) => import::run(&args),
             Command::ExportGroups(args) => export::run(&args, false),
             Command::ExportLogs(args) => export::run(&args, true),

@@ -48,7 +48,7 @@ pub struct ClientArgs {
     #[arg(long, value_name = "NAME")]
     profile: Option<String>,
     /// How long to retry connection failures and retriable errors [default: 30]
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     timeout: Option<u32>,
     /// Java or librdkafka client properties file with security.protocol, sasl.* and ssl.*
     /// settings [default: $SORDINI_COMMAND_CONFIG]
@@ -58,6 +58,13 @@ pub struct ClientArgs {
     /// sasl.* or ssl.*, by its Java or librdkafka name; may be repeated
     #[arg(long = "command-property", short = 'X', value_name = "KEY=VALUE", value_parser = pair)]
     properties: Vec<(String, String)>,
+}
+
+/// A number of seconds, or a duration such as `2m`.
+fn seconds(text: &str) -> Result<u32> {
+    let whole = || sordini_client::time::duration_ms(text).filter(|ms| ms % 1000 == 0);
+    let seconds = text.parse().ok().or_else(|| u32::try_from(whole()? / 1000).ok());
+    seconds.context("expected whole seconds, such as 30, 30s or 2m")
 }
 
 /// Bootstrap brokers, and the security protocol that their addresses begin with.
@@ -91,7 +98,12 @@ impl FromStr for Bootstrap {
 impl BrokerArg {
     /// Connects through the first bootstrap broker that responds in time.
     pub fn connect(&self) -> Result<Cluster> {
-        let (brokers, security) = self.resolve()?;
+        let (brokers, _, security) = self.resolve()?;
+        self.connect_to(&brokers, security)
+    }
+
+    /// Connects to another cluster, with the same timeout.
+    pub fn connect_to(&self, brokers: &Brokers, security: Security) -> Result<Cluster> {
         let config = ClientConfig {
             security,
             timeout: self.timeout(),
@@ -101,7 +113,7 @@ impl BrokerArg {
             },
             is_cancelled: || crate::interrupt::came().is_some(),
         };
-        Cluster::connect(&brokers, config)
+        Cluster::connect(brokers, config)
     }
 
     /// Whether the command line names brokers or client properties.
@@ -137,7 +149,8 @@ impl BrokerArg {
         self.broker.is_some() || variable(BROKER_VARIABLE).is_some()
     }
 
-    fn resolve(&self) -> Result<(Brokers, Security)> {
+    /// The bootstrap brokers, the client properties, and the settings that those give.
+    pub fn resolve(&self) -> Result<(Brokers, Properties, Security)> {
         let file = self.client.file();
         let given: Properties = self.client.properties.iter().cloned().collect();
         let mut all = self.client.merged(self.names_brokers())?;
@@ -149,20 +162,25 @@ impl BrokerArg {
             (None, Some(text)) if !is_named => text.parse().context(BROKER_VARIABLE)?,
             (None, _) => client_properties::brokers(&all).unwrap_or(BROKER).parse()?,
         };
-        if let Some(protocol) = protocol {
-            // Ignoring SASL_SSL:// could send a password in the clear.
-            let set = all.entry(PROTOCOL.into()).or_insert_with(|| protocol.into());
-            ensure!(
-                set.eq_ignore_ascii_case(protocol),
-                "the broker address begins with {protocol}://, but {PROTOCOL}={set}; change one"
-            );
-        }
+        set_protocol(&mut all, protocol)?;
         let security = Security::from_properties(&all).with_context(|| match &file {
             Some(file) if given.is_empty() => format!("in {}", file.display()),
             _ => "in the client properties (-X, --command-config, --profile)".into(),
         })?;
-        Ok((brokers, security))
+        Ok((brokers, all, security))
     }
+}
+
+/// Adds the security protocol that an address begins with.
+pub fn set_protocol(all: &mut Properties, protocol: Option<&str>) -> Result<()> {
+    let Some(protocol) = protocol else { return Ok(()) };
+    // Ignoring SASL_SSL:// could send a password in the clear.
+    let set = all.entry(PROTOCOL.into()).or_insert_with(|| protocol.into());
+    ensure!(
+        set.eq_ignore_ascii_case(protocol),
+        "the broker address begins with {protocol}://, but {PROTOCOL}={set}; change one"
+    );
+    Ok(())
 }
 
 impl ClientArgs {

@@ -21,6 +21,7 @@
 //! | [`private`] | file modes of what those commands write |
 //! | [`sim`] | the simulator: scenarios, swarms, replays |
 //! | [`store`] | the object store of a running cluster |
+//! | [`mirror`] | copies of another cluster's topics, the cut-over, and the way back |
 //! | [`health`] | whether a broker answers |
 //! | [`interrupt`] | Ctrl-C in the middle of long work |
 //! | [`output`] | tables, sizes and progress as people see them |
@@ -53,6 +54,7 @@ mod group;
 mod health;
 mod import;
 mod interrupt;
+mod mirror;
 #[cfg(not(all(feature = "sim", feature = "test-broker", feature = "tiered")))]
 mod missing;
 mod output;

@@ -203,6 +203,11 @@ impl Progress {
         self.bar.suspend(print)
     }
 
+    /// The work has grown or shrunk.
+    pub fn set_total(&mut self, total: u64) {
+        self.bar.set_length(total);
+    }
+
     /// So much is done now.
     pub fn set(&mut self, done: u64) {
         if !self.shown && self.since.elapsed() > PROGRESS_AFTER {

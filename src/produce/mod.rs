@@ -111,6 +111,7 @@ pub fn run(mut args: ProduceArgs) -> Result<()> {
     let mut producer = Producer::new(args.broker.connect()?, topic, config)?;
     if args.broker.given_timeout().is_none() {
         producer.reject_offline_partitions();
+        producer.reject_read_only_copy();
     }
     let offline = producer.topic().partitions.iter().filter(|partition| partition.leader < 0);
     let offline = Vec::from_iter(offline.map(|partition| partition.index));

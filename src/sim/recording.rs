@@ -10,6 +10,7 @@ use crate::build;
 use crate::output::print;
 use anyhow::{Context, Result, ensure};
 use sordini_core::Shard;
+use sordini_core::seam::source::{SourceOp, SourceRequest};
 use sordini_core::seam::store::{StoreOp, StoreRequest};
 use sordini_core::seam::{Fact, Job, Machine, Now, Outbox};
 use sordini_core::trace::recording::{MachineSetup, Next, Reader, Turn, hash};
@@ -273,6 +274,7 @@ fn told(at: u64, who: &str, turn: &Turn, out: &Outbox, names: &LogNames) -> Stri
     out.disk.iter().for_each(|op| line(format!("  disk: {}", operation(op))));
     out.net.iter().for_each(|op| line(format!("  net: {}", net_operation(op))));
     out.store.iter().for_each(|op| line(format!("  store: {}", store_operation(op))));
+    out.source.iter().for_each(|op| line(format!("  source: {}", source_operation(op))));
     for job in &out.jobs {
         line(match job {
             Job::Check { log, .. } => format!("  job: validate a batch for {}", names.of(*log)),
@@ -281,6 +283,18 @@ fn told(at: u64, who: &str, turn: &Turn, out: &Outbox, names: &LogNames) -> Stri
     }
     out.facts.iter().for_each(|fact| line(format!("  {}", names.fact(fact))));
     text
+}
+
+fn source_operation(SourceOp { id, request, .. }: &SourceOp) -> String {
+    let what = match request {
+        SourceRequest::Call(call) => {
+            let api = sordini_core::api::row(call.key).map_or("a request", |row| row.name);
+            format!("{api} to {} for the mirror {}", call.address, call.mirror)
+        }
+        SourceRequest::Load => "load the credentials".into(),
+        _ => "store the credentials".into(),
+    };
+    format!("request {id}, {what}")
 }
 
 fn store_operation(StoreOp { id, request, .. }: &StoreOp) -> String {

@@ -1,0 +1,149 @@
+//! `sordini mirror create` and `update`.
+
+use super::session::Session;
+use super::source::{Source, addresses, await_source};
+use crate::cli::BrokerArg;
+use crate::connect::Bootstrap;
+use crate::output::{print, story, visible};
+use anyhow::{Context, Result, anyhow, ensure};
+use clap::{Args, ValueEnum};
+use sordini_client::admin::mirror::{MirrorCommand, MirrorStatus, Without};
+use std::path::PathBuf;
+
+pub const CREATE_EXAMPLES: &str = "\
+Examples:
+  sordini mirror create old --source kafka:9092
+  sordini mirror create old --source a:9093,b:9093 --source-config client.properties
+  sordini mirror create standby --source main:9092 --throttle 50M --without acls,quotas
+
+Nothing is copied before `sordini mirror start`. The key and trust stores are read here, and each
+node keeps the credentials in its data directory. The source's user needs Read and DescribeConfigs
+on the topics, Describe on the groups, and Describe and DescribeConfigs on the cluster; for the
+cut-over also Alter on the cluster.";
+
+pub const UPDATE_EXAMPLES: &str = "\
+Examples:
+  sordini mirror update old --source-config client.properties    a new password or certificate
+  sordini mirror update old --throttle 0                         no throttle";
+
+/// The options that both commands have.
+#[derive(Args, Debug)]
+struct SourceArgs {
+    /// The mirror's name
+    name: String,
+    /// Bootstrap brokers of the source, as this cluster's nodes reach them
+    #[arg(long, value_name = "HOST:PORT")]
+    source: Option<Bootstrap>,
+    /// Java or librdkafka client properties file with the source's security.protocol, sasl.* and
+    /// ssl.* settings
+    #[arg(long, value_name = "FILE")]
+    source_config: Option<PathBuf>,
+    /// Bytes per second for the whole cluster, such as 50M; 0 for no limit
+    #[arg(long, value_name = "BYTES_PER_S", value_parser = rate)]
+    throttle: Option<u64>,
+    /// Do not try the source from this machine first
+    #[arg(long)]
+    no_probe: bool,
+}
+
+/// `sordini mirror create`
+#[derive(Args, Debug)]
+pub struct CreateArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+    /// What is not to be copied, separated by commas
+    #[arg(long, value_name = "WHAT", value_delimiter = ',')]
+    without: Vec<Part>,
+    #[command(flatten)]
+    broker: BrokerArg,
+}
+
+/// `sordini mirror update`
+#[derive(Args, Debug)]
+pub struct UpdateArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+    #[command(flatten)]
+    broker: BrokerArg,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Part {
+    Offsets,
+    Acls,
+    Quotas,
+    Schemas,
+}
+
+fn rate(text: &str) -> Result<u64> {
+    let bytes = crate::units::bytes(text).and_then(|bytes| u64::try_from(bytes).ok());
+    bytes.context("expected bytes per second, such as 1000000 or 50M")
+}
+
+pub fn create(args: &CreateArgs) -> Result<()> {
+    let SourceArgs { name, source, source_config, throttle, no_probe } = &args.source;
+    let source = Source::read(source.as_ref(), source_config.as_deref())?;
+    let brokers = source.brokers.as_ref().or(source.in_file.as_ref());
+    let brokers = brokers.context("give the source's brokers with --source HOST:PORT")?;
+    let mut session = Session::open(&args.broker)?;
+    session.overview()?;
+    if !no_probe {
+        source.probe(brokers)?;
+    }
+    let mut without = Without::default();
+    [without.offsets, without.acls, without.quotas, without.schemas] =
+        [Part::Offsets, Part::Acls, Part::Quotas, Part::Schemas].map(|p| args.without.contains(&p));
+    let create = MirrorCommand::Create {
+        name: name.clone(),
+        source: addresses(brokers),
+        throttle_bytes: throttle.unwrap_or(0),
+        without,
+    };
+    session.ask(&create, source.properties.as_ref())?;
+    let of = reached(&check(&mut session, name)?);
+    Ok(print(&format!(
+        "created the mirror {name} of {of}; `sordini mirror start {name}` copies\n"
+    ))?)
+}
+
+pub fn update(args: &UpdateArgs) -> Result<()> {
+    let SourceArgs { name, source, source_config, throttle, no_probe } = &args.source;
+    let has_file = source_config.is_some();
+    let source = Source::read(source.as_ref(), source_config.as_deref())?;
+    let is_new = source.brokers.is_some() || has_file;
+    ensure!(is_new || throttle.is_some(), "give --source, --source-config or --throttle");
+    let mut session = Session::open(&args.broker)?;
+    let before = session.status(name)?;
+    ensure!(
+        has_file || !is_new || !before.has_credentials,
+        "credentials are not sent to a new address: give --source-config again"
+    );
+    if is_new && !no_probe {
+        source.probe(&source.brokers.clone().map_or_else(|| before.source.parse(), Ok)?)?;
+    }
+    let (address, throttle_bytes) = (source.brokers.as_ref().map(addresses), *throttle);
+    let update = MirrorCommand::Update { name: name.clone(), source: address, throttle_bytes };
+    session.ask(&update, source.properties.as_ref())?;
+    let status = if is_new { check(&mut session, name)? } else { before };
+    if is_new && status.survey_age_ms.is_none() {
+        eprintln!("sordini: warning: the mirror is paused, so it may not have tried the source");
+    }
+    Ok(print(&format!("updated the mirror {name} of {}\n", reached(&status)))?)
+}
+
+fn check(session: &mut Session, name: &str) -> Result<MirrorStatus> {
+    await_source(session, name).map_err(|error| {
+        anyhow!(
+            "the mirror {name} cannot use its source: {}\nIt keeps trying. `sordini mirror update \
+             {name}` changes it, and `sordini mirror delete {name}` removes it",
+            story(&error)
+        )
+    })
+}
+
+fn reached(status: &MirrorStatus) -> String {
+    match &status.cluster_id {
+        Some(id) => visible(&format!("the cluster {id} at {}", status.source)),
+        None => visible(&status.source),
+    }
+}

@@ -1,0 +1,103 @@
+//! `sordini mirror start`.
+
+use super::describe::not_copied;
+use super::manage::Selection;
+use super::session::{Notice, Patterns, Session, topics};
+use super::source::await_source;
+use crate::output::{Progress, print, visible};
+use anyhow::{Context, Result, bail};
+use clap::Args;
+use sordini_client::admin::mirror::{MirrorCommand, MirrorStatus, Phase, TopicStatus};
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+pub const EXAMPLES: &str = "\
+Examples:
+  sordini mirror start old                     all topics
+  sordini mirror start old 'orders.*' --wait   until the first copy is complete
+
+A topic that exists here is not copied. _schemas is copied whatever the patterns are, unless the
+mirror was created --without schemas.";
+
+/// The controller creates many topics in several rounds, with shorter pauses than this.
+const SETTLE_TIME: Duration = Duration::from_millis(300);
+
+/// `sordini mirror start`
+#[derive(Args, Debug)]
+pub struct StartArgs {
+    /// Wait until each topic has caught up with its source
+    #[arg(long)]
+    wait: bool,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+pub fn run(args: &StartArgs) -> Result<()> {
+    let Selection { name, patterns, broker } = &args.selection;
+    let (selector, mut session) = (Patterns::new(patterns)?, Session::open(broker)?);
+    let known: BTreeSet<_> = session.status(name)?.topics.into_iter().map(|t| t.topic).collect();
+    session.run(&MirrorCommand::Start { name: name.clone(), patterns: patterns.clone() })?;
+    await_source(&mut session, name)
+        .with_context(|| format!("the mirror {name} is started, but cannot use its source yet"))?;
+    let mut seen = (usize::MAX, Instant::now());
+    let status = session.until(name, session.timeout, |status| {
+        if status.topics.len() != seen.0 {
+            seen = (status.topics.len(), Instant::now());
+        }
+        seen.1.elapsed() >= SETTLE_TIME
+    })?;
+    let is_chosen = |topic: &TopicStatus| {
+        topic.phase.is_copy() && (selector.matches(&topic.topic) || !known.contains(&topic.topic))
+    };
+    let chosen = Vec::from_iter(status.topics.iter().filter(|topic| is_chosen(topic)));
+    let (paused, running): (Vec<&TopicStatus>, Vec<_>) =
+        chosen.iter().partition(|topic| topic.phase == Phase::Paused);
+    let mut text = format!("mirroring {}\n", topics(running.iter().map(|topic| &topic.topic)));
+    if !paused.is_empty() {
+        let paused = topics(paused.iter().map(|topic| &topic.topic));
+        text += &format!("paused until `sordini mirror resume {name}`: {paused}\n");
+    }
+    print(&(text + &not_copied(&status)))?;
+    if !chosen.iter().any(|topic| selector.matches(&topic.topic)) {
+        eprintln!(
+            "sordini: warning: no topic that matches is copied. Patterns are regular expressions \
+             for whole names, and the source shows only the topics that the mirror's user may \
+             describe. Topics that match later are picked up"
+        );
+    }
+    if args.wait && !running.is_empty() {
+        await_first_copy(&mut session, name, is_chosen)?;
+        print("the first copy is complete\n")?;
+    }
+    Ok(())
+}
+
+fn await_first_copy(
+    session: &mut Session,
+    name: &str,
+    is_chosen: impl Fn(&TopicStatus) -> bool,
+) -> Result<()> {
+    let (mut progress, mut notice) = (Progress::pieces(0, "offsets"), Notice::new());
+    let is_open = |topic: &&TopicStatus| {
+        is_chosen(topic) && (topic.is_first_copy || !topic.failures.is_empty())
+    };
+    let is_stuck = |topic: &&TopicStatus| topic.phase == Phase::Paused || topic.state() == "failed";
+    let show = |status: &MirrorStatus| {
+        let chosen = || status.topics.iter().filter(|topic| is_chosen(topic));
+        progress.set_total(chosen().map(|topic| topic.copied + topic.behind).sum());
+        progress.set(chosen().map(|topic| topic.copied).sum());
+        let delayed = chosen().find(|topic| topic.is_first_copy && !topic.problem.is_empty());
+        let why = delayed.map(|topic| format!("{}, {}", topic.topic, topic.problem));
+        progress.aside(|| notice.show(why.as_ref().unwrap_or(&status.problem)));
+        status.topics.iter().filter(is_open).all(|topic| is_stuck(&topic))
+    };
+    let status = session.until(name, Duration::MAX, show)?;
+    let Some(TopicStatus { topic, failures, .. }) = status.topics.iter().find(is_open) else {
+        return Ok(());
+    };
+    let why = match failures.first() {
+        Some(failure) => format!("{topic}-{} has failed: {failure}", failure.partition),
+        None => format!("{topic} is paused"),
+    };
+    bail!("the first copy is incomplete: {}", visible(&why))
+}

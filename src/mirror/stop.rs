@@ -1,0 +1,262 @@
+//! `sordini mirror stop`: shows the plan of a cut-over, and follows it.
+//!
+//! The controller runs a cut-over to its end, so this command may be killed and run again.
+
+use super::describe::left_fences;
+use super::manage::Selection;
+use super::session::{Notice, Patterns, Session, seconds, topics};
+use crate::confirm::Confirm;
+use crate::output::{Progress, complete, count, json_text, print, remark, table, visible};
+use anyhow::{Result, bail, ensure};
+use clap::Args;
+use serde_json::{Value, json};
+use sordini_client::admin::mirror::{
+    Fence, Final, MirrorCommand, MirrorReply, MirrorStatus, Phase, PlannedTopic, TopicStatus, json,
+};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+pub const EXAMPLES: &str = "\
+Examples:
+  sordini mirror stop old 'orders.*' --dry-run   what would change on the source
+  sordini mirror stop old 'orders.*'
+  sordini mirror stop old --force --yes          the source is lost
+
+Topics that share transactions are stopped together. A cut-over that has not finished after
+--timeout is undone. The controller carries on if this command is killed; run it again to follow.";
+
+/// How long the command outlasts the controller's own timeout, or its absence.
+const MARGIN: Duration = Duration::from_secs(30);
+/// How long the last copy of group offsets, or the removal of a fence, is waited for.
+pub const AFTERMATH: Duration = Duration::from_secs(20);
+
+/// `sordini mirror stop`
+#[derive(Args, Debug)]
+pub struct StopArgs {
+    /// Accept writes without asking the source. What is not copied yet is missing, and open
+    /// transactions are aborted
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    confirm: Confirm,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+pub fn run(args: &StopArgs) -> Result<()> {
+    let Selection { name, patterns, broker } = &args.selection;
+    ensure!(!broker.timeout().is_zero(), "a cut-over needs a --timeout of at least 1 s");
+    let (selector, mut session) = (Patterns::new(patterns)?, Session::open(broker)?);
+    let before = session.status(name)?;
+    let matched = Vec::from_iter(before.topics.iter().filter(|t| selector.matches(&t.topic)));
+    let mut members: BTreeSet<String> = BTreeSet::new();
+    let is_running = |topic: &TopicStatus| match args.force {
+        true => topic.phase == Phase::Forcing,
+        false => topic.phase.is_stopping(),
+    };
+    if matched.iter().any(|topic| is_running(topic)) {
+        members.extend(before.topics.iter().filter(|t| is_running(t)).map(|t| t.topic.clone()));
+        remark(args.json, &format!("a cut-over of {} is under way\n", topics(&members)))?;
+        follow(&mut session, name, &members)?;
+    }
+    let is_left = |topic: &&TopicStatus| topic.phase.is_copy() && !members.contains(&topic.topic);
+    let mut plan = Vec::new();
+    if matched.is_empty() || matched.iter().any(is_left) {
+        let is_begun;
+        (plan, is_begun) = begin(&mut session, args, &before)?;
+        if !is_begun {
+            let json = json!({ "executed": false, "plan": planned(&plan) });
+            return Ok(print(&if args.json { json_text(json) } else { NOTHING.into() })?);
+        }
+        members.extend(plan.iter().map(|planned| planned.topic.clone()));
+        follow(&mut session, name, &members)?;
+    } else if members.is_empty() {
+        members.extend(matched.iter().map(|topic| topic.topic.clone()));
+        remark(args.json, "the cut-over is done already\n")?;
+    }
+    report(&mut session, args, &members, &plan)
+}
+
+const NOTHING: &str = "nothing was changed\n";
+
+fn planned(plan: &[PlannedTopic]) -> Value {
+    plan.iter().map(json::planned).collect()
+}
+
+/// The plan, and whether its cut-over has begun. A plan that changes is shown again.
+fn begin(
+    session: &mut Session,
+    args: &StopArgs,
+    status: &MirrorStatus,
+) -> Result<(Vec<PlannedTopic>, bool)> {
+    let Selection { name, patterns, broker } = &args.selection;
+    let mut plan: Vec<PlannedTopic> = Vec::new();
+    loop {
+        let stop = MirrorCommand::Stop {
+            name: name.clone(),
+            patterns: patterns.clone(),
+            is_forced: args.force,
+            timeout_ms: broker.timeout().as_millis() as u64,
+            confirmed: plan.iter().map(|planned| planned.topic.clone()).collect(),
+        };
+        plan = match session.ask(&stop, None)? {
+            MirrorReply::Done { .. } => return Ok((plan, true)),
+            MirrorReply::Plan { topics } => topics,
+            other => bail!("expected the plan of a cut-over, got {other:?}"),
+        };
+        remark(args.json, &explain(&plan, status, args.force))?;
+        let number = count(plan.len() as u64, "topic");
+        let action = match args.force {
+            true => format!("accept writes to {number} without the source"),
+            false => format!("cut over {number}"),
+        };
+        if !args.confirm.to(&action)? {
+            return Ok((plan, false));
+        }
+    }
+}
+
+fn explain(plan: &[PlannedTopic], status: &MirrorStatus, is_forced: bool) -> String {
+    let row = |planned: &PlannedTopic| {
+        let change = match planned.fence {
+            Fence::ReadOnly => "it becomes read-only",
+            Fence::Acl => "an ACL denies Write to User:*",
+            Fence::FirstAcl => "an ACL denies Write to User:*; if needed, one allows the rest",
+            Fence::Existing => "nothing: an ACL denies Write already",
+            _ => "nothing",
+        };
+        vec![planned.topic.clone(), planned.lag_ms.map_or("unknown".into(), seconds), change.into()]
+    };
+    let rows = Vec::from_iter(plan.iter().map(row));
+    let source = format!("change on {}", visible(&status.source));
+    let mut text = table(&["topic", "lag", &source], &rows);
+    let mut note = |is_meant: &dyn Fn(&PlannedTopic) -> bool, what: &str| {
+        let meant = Vec::from_iter(plan.iter().filter(|p| is_meant(p)).map(|p| &p.topic));
+        if !meant.is_empty() {
+            text += &format!("{}: {what}\n", topics(meant));
+        }
+    };
+    let is_kafka = |planned: &PlannedTopic| !is_forced && planned.fence != Fence::ReadOnly;
+    note(&|planned| planned.is_related, "included because of transactions shared with the others");
+    note(
+        &|planned| planned.fence == Fence::Manual,
+        "the source has no authorizer, so it cannot be fenced. STOP THE PRODUCERS THERE FIRST",
+    );
+    note(
+        &|planned| is_kafka(planned) && planned.fence != Fence::Manual,
+        "an ACL does not hold back super users, so stop their producers first",
+    );
+    note(
+        &|planned| is_kafka(planned) && planned.has_transactions,
+        "transactions that are written here cannot go back to Kafka with their offsets; that way \
+         back needs MirrorMaker 2",
+    );
+    note(
+        &|_| is_forced,
+        "records that are not copied yet will be missing, and open transactions are aborted. The \
+         source is not fenced: keep producers away from it if it returns",
+    );
+    text
+}
+
+/// Waits until these topics take writes.
+fn follow(session: &mut Session, name: &str, members: &BTreeSet<String>) -> Result<()> {
+    let wait = session.timeout + MARGIN;
+    session.timeout = session.timeout.max(MARGIN);
+    let (mut progress, mut notice) =
+        (Progress::pieces(members.len() as u64, "topics"), Notice::new());
+    let number = |status: &MirrorStatus, is_meant: fn(Phase) -> bool| {
+        status.topics.iter().filter(|t| members.contains(&t.topic) && is_meant(t.phase)).count()
+    };
+    let is_done = |status: &MirrorStatus| number(status, Phase::is_writable) == members.len();
+    let is_undone = |status: &MirrorStatus| {
+        number(status, Phase::is_stopping) == 0 && !status.stop_error.is_empty()
+    };
+    let status = session.until(name, wait, |status| {
+        progress.set(number(status, Phase::is_writable) as u64);
+        progress.aside(|| notice.show(&status.stop_progress));
+        is_done(status) || is_undone(status)
+    })?;
+    drop(progress);
+    if is_done(&status) {
+        return Ok(());
+    }
+    ensure!(
+        is_undone(&status),
+        "the cut-over has not ended within {} s. `sordini mirror describe {name}` shows what it \
+         waits for, and this command follows it again",
+        wait.as_secs()
+    );
+    let why = visible(&status.stop_error);
+    let status = session.until(name, AFTERMATH, |status| left_fences(status).is_none())?;
+    let fence = left_fences(&status).unwrap_or("the source takes writes as before".into());
+    bail!("the cut-over was undone, because {why}\nThe topics are still copies, and {fence}")
+}
+
+fn report(
+    session: &mut Session,
+    args: &StopArgs,
+    members: &BTreeSet<String>,
+    plan: &[PlannedTopic],
+) -> Result<()> {
+    let name = &args.selection.name;
+    let status = session.status(name)?;
+    let stopped = Vec::from_iter(status.topics.iter().filter(|t| members.contains(&t.topic)));
+    let forced = Vec::from_iter(stopped.iter().copied().filter(|topic| topic.is_forced));
+    let is_clean = forced.len() < stopped.len();
+    let pause_ms = status.pause_ms.filter(|_| is_clean);
+    let mut text = format!("stopped {}: producers can write here now\n", topics(members));
+    text.extend(pause_ms.map(|ms| format!("writes paused for {}\n", seconds(ms))));
+    remark(args.json, &(text + &losses(&forced)))?;
+    let wait = if is_clean { AFTERMATH } else { Duration::ZERO };
+    let has_offsets = session.until(name, wait, |s| s.has_final_offsets)?.has_final_offsets;
+    if args.json {
+        let topics = Value::from_iter(stopped.iter().map(|topic| json::topic(topic)));
+        print(&json_text(json!({
+            "executed": true, "plan": planned(plan), "topics": topics, "pause_ms": pause_ms,
+            "has_final_offsets": is_clean && has_offsets,
+        })))?;
+    } else if is_clean && has_offsets && !status.without.offsets {
+        print("the groups' offsets are copied\n")?;
+    }
+    let late = format!(
+        "the last copy of the groups' offsets is not complete; it is retried, and `sordini mirror \
+         describe {name}` shows its age"
+    );
+    complete(Vec::from_iter((is_clean && !has_offsets).then_some(late)))
+}
+
+/// What a forced cut-over may have lost or torn in each partition.
+fn losses(forced: &[&TopicStatus]) -> String {
+    let row = |topic: &str, index: usize, last: &Final| {
+        let missing = last.source_end.map(|end| end.saturating_sub(last.end));
+        vec![
+            format!("{topic}-{index}"),
+            last.end.to_string(),
+            missing.map_or("unknown".into(), |offsets| offsets.to_string()),
+            format!("the last {}", seconds(last.lag_ms)),
+            match last.aborted {
+                0 => "-".into(),
+                aborted => format!("{aborted}, from offset {}", last.stable),
+            },
+        ]
+    };
+    let rows = forced.iter().flat_map(|topic| {
+        topic.finals.iter().enumerate().map(|(index, last)| row(&topic.topic, index, last))
+    });
+    let rows = Vec::from_iter(rows);
+    if rows.is_empty() {
+        return String::new();
+    }
+    let headings =
+        ["partition", "ends at", "offsets missing", "may also lack", "transactions aborted"];
+    format!(
+        "{}A transaction from that time may be torn: committed in some partitions, and aborted or \
+         missing in others.\nGroups may repeat what they had consumed since the last copy of their \
+         offsets.\n",
+        table(&headings, &rows)
+    )
+}
