@@ -655,7 +655,13 @@ impl Machine for Shard {
 
     fn flush(&mut self, now: Now, out: &mut Outbox) {
         self.audit.begin_turn();
+        let has_mirrors = !self.node.metadata().mirrors().mirrors.is_empty();
+        let before =
+            (has_mirrors && self.node.is_controller()).then(|| audit::drafted_end(&self.node));
         self.node.flush(&mut context(now, out));
+        if let Some(before) = before {
+            self.audit.mirrored_changes(&self.node, before);
+        }
         self.settle(now, out);
         self.audit.end_turn(&self.node);
         self.logins.end_turn();

@@ -92,7 +92,9 @@ pub(crate) fn changes_from(
                     ("mirror", name.clone(), detail)
                 }
                 MirrorChange::Mirror { name, .. } => ("mirror", name.clone(), "deleted".into()),
-                MirrorChange::Topic { topic, entry } => {
+                MirrorChange::Topic { topic, entry }
+                    if metadata.mirrors().phase(*topic) != Some(entry.phase) =>
+                {
                     let detail = format!("{:?} for {}", entry.phase, entry.mirror);
                     ("topic", name_of(topic), detail)
                 }

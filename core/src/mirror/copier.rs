@@ -320,6 +320,7 @@ impl Copier {
         let stored_ms = env.wall().saturating_sub(entry.synced_ms).max(0) as u64;
         let (lag_ms, least_ms) = match self.synced {
             Some(synced) => (env.now().ms_since(synced), 0),
+            None if entry.has_caught_up => (stored_ms, 0),
             // Otherwise a topic with a very short retention could never be copied.
             None => (stored_ms, 12 * env.interval_ms(1)),
         };

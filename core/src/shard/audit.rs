@@ -134,6 +134,22 @@ impl Trail {
         }
     }
 
+    /// Reports what mirrors have changed on the controller since this [`drafted_end`].
+    pub fn mirrored_changes(&mut self, node: &Node, before: Offset) {
+        if !node.is_controller() || drafted_end(node) <= before {
+            return;
+        }
+        let mut changes = crate::audit::Changes::default();
+        let need = node.replicas.partition(LogId::METADATA).all_committed();
+        changes_from(node.metadata(), before, need, &mut changes);
+        for Change { resource, detail, need } in changes.0 {
+            let accepted = AuditEvent::new(Outcome::Accepted, "Program:mirror".into(), None);
+            let event = AuditEvent { operation: "mirror".into(), resource, detail, ..accepted };
+            self.pending.push((need, event.clone()));
+            self.events.push(event);
+        }
+    }
+
     fn denial(&mut self, ctx: &TurnContext<'_>, frame: &Bytes) {
         let Some((operation, kind, name)) = ctx.request.denials.first() else { return };
         self.events.push(AuditEvent {
