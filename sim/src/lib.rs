@@ -42,6 +42,7 @@ pub mod ledger;
 pub mod link;
 pub mod load;
 pub mod marks;
+mod mirroring;
 pub mod progress;
 pub mod requests;
 pub mod routing;

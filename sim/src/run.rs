@@ -103,6 +103,9 @@ pub fn run(scenario: &Arc<Scenario>, seed: u64, watch: Watch) -> Outcome {
 
 /// The phases.
 fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
+    if world.scenario.mirror.is_some() {
+        return crate::mirroring::live(world, watch.until);
+    }
     world.watch_advances(true);
     let span = world.scenario.span;
     let until = watch.until.unwrap_or(Nanos::MAX);

@@ -28,7 +28,8 @@ pub fn draw(seed: u64) -> Scenario {
 }
 
 pub(super) fn text(seed: u64) -> String {
-    super::balancing::draw(seed).unwrap_or_else(|| super::reach::aim(seed, &unaimed(seed)))
+    let special = super::mirroring::draw(seed).or_else(|| super::balancing::draw(seed));
+    special.unwrap_or_else(|| super::reach::aim(seed, &unaimed(seed)))
 }
 
 fn unaimed(seed: u64) -> String {
@@ -163,7 +164,7 @@ fn cleanings(chance: &mut Chance, out: &mut String, shape: &Shape) {
 }
 
 /// Sizes of the storage.
-fn storage(chance: &mut Chance, out: &mut String, shape: &Shape) {
+pub(super) fn storage(chance: &mut Chance, out: &mut String, shape: &Shape) {
     let size = *chance.pick(match shape.is_small {
         true => &["tiny", "tiny", "tiny", "tiny", "small"],
         false => &["tiny", "tiny", "small", "small", "default"],
@@ -265,7 +266,7 @@ fn broker(chance: &mut Chance, out: &mut String, shape: &Shape) {
 }
 
 /// Broker settings that matter to replication and repair.
-fn replication(chance: &mut Chance, out: &mut String, shape: &Shape) {
+pub(super) fn replication(chance: &mut Chance, out: &mut String, shape: &Shape) {
     let partitions = chance.pick(if shape.is_small { &[1, 1, 2] } else { &[1, 3, 7] });
     let _ = writeln!(out, "\"transaction.state.log.num.partitions\" = {partitions}");
     if !shape.is_cluster() {
@@ -302,7 +303,7 @@ fn replication(chance: &mut Chance, out: &mut String, shape: &Shape) {
     }
 }
 
-fn pace(chance: &mut Chance, out: &mut String) {
+pub(super) fn pace(chance: &mut Chance, out: &mut String) {
     let _ = writeln!(out, "[pace]");
     let _ = writeln!(out, "net = \"{}\"", chance.pick(&["20us", "100us", "1ms", "10ms"]));
     let _ = writeln!(out, "sync = \"{}\"", chance.pick(&["60us", "120us", "1ms", "8ms"]));
@@ -315,7 +316,7 @@ fn pace(chance: &mut Chance, out: &mut String) {
 }
 
 /// Few and nasty: most runs have none.
-fn limits(chance: &mut Chance, out: &mut String, shape: &Shape) {
+pub(super) fn limits(chance: &mut Chance, out: &mut String, shape: &Shape) {
     // With a pass for every ten keys, a long run could not afford a step for every batch.
     let piece_bytes = if shape.is_small { &[1, 300, 5000] } else { &[1000, 2000, 5000] };
     let _ = writeln!(out, "[limits]");
@@ -433,7 +434,7 @@ pub(super) fn own(chance: &mut Chance, kind: &str) -> String {
 
 /// Some of them; at least one. In half of the runs mostly such as happen together, and more of them: but not where durable bytes are lost
 /// too, since there is not much left then that must hold.
-fn faults(chance: &mut Chance, out: &mut String, shape: &Shape) {
+pub(super) fn faults(chance: &mut Chance, out: &mut String, shape: &Shape) {
     let (span_s, over_budget) = (shape.span_s, shape.is_destructive);
     let share = *chance.pick(if shape.is_small { &[8, 15, 30] } else { &[2, 3, 5] });
     let is_allowed = |name| {
@@ -495,7 +496,7 @@ fn aimed(chance: &mut Chance, shape: &Shape, mut own: String) -> String {
 }
 
 /// Faults that outlast an election timeout, early enough for the old leader to lead again.
-fn failovers(chance: &mut Chance, out: &mut String, shape: &Shape) {
+pub(super) fn failovers(chance: &mut Chance, out: &mut String, shape: &Shape) {
     for _ in 0..1 + chance.below(3) {
         let kind = *chance.pick(&["depose", "depose", "peer_link", "peer_link", "power_loss"]);
         let own = own(chance, kind);

@@ -36,6 +36,7 @@ mod features;
 mod file_system;
 mod focus;
 mod incidents;
+mod mirroring;
 mod pairs;
 mod params;
 mod queues;
@@ -54,6 +55,7 @@ mod tool;
 pub use balancing::Machines;
 pub use draw::draw;
 pub use file_system::FileSystems;
+pub use mirroring::{Ending, Mirroring};
 pub use pairs::{Pair, Pairs};
 pub use params::{BadInput, Parameter, Params, Source, show};
 pub use restore::{OldCluster, RestoreFaults};
@@ -126,6 +128,8 @@ pub struct Scenario {
     pub tool: Option<Tool>,
     /// What goes wrong then with the object store.
     pub restore: Option<RestoreFaults>,
+    /// If this is the target of a mirror: its source, and what the operator does.
+    pub mirror: Option<Mirroring>,
     /// Whether the swarm drew it.
     pub is_drawn: bool,
     /// What is valid but probably not meant, with its line.
@@ -186,6 +190,9 @@ impl Scenario {
             if let Some(number) = self.rack_of(node) {
                 broker.rack = Some(rack(number));
             }
+        }
+        if self.mirror.is_some() {
+            broker.endpoints[0].port = Mirroring::FIRST_PORT + node as u16;
         }
         broker.disk_bytes = self.disk_bytes_of(node).or(broker.disk_bytes);
         (broker, limits)
@@ -294,6 +301,7 @@ impl Scenario {
         let configured = Some(broker.replication_factor as u32).filter(|factor| *factor > 1);
         let replicas = of_cluster("replicas", founders)?.or(configured).unwrap_or(founders);
         let tool = Tool::read(root, nodes, cluster)?;
+        let mirror = Mirroring::read(root, loads.is_empty() && tool.is_none())?;
         Ok(Scenario {
             file: file.to_owned(),
             text: text.to_owned(),
@@ -318,6 +326,7 @@ impl Scenario {
             image: None,
             tool,
             restore: RestoreFaults::read(root, tool)?,
+            mirror,
             is_drawn: false,
             warnings,
         })

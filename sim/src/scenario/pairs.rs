@@ -109,7 +109,7 @@ impl Default for Pairs {
 impl Pairs {
     /// Counts the scenario of a seed.
     pub fn add(&mut self, seed: u64) {
-        if balancing::draw(seed).is_none() {
+        if balancing::draw(seed).is_none() && super::mirroring::draw(seed).is_none() {
             self.add_text(&text(seed));
         }
     }

@@ -41,6 +41,7 @@
 //! | `health` | who leads, and whether a cluster has converged |
 //! | `balancing` | automatic repair and balancing, against true sizes and rates |
 //! | `fleet` | the operator's commands on machines |
+//! | `guests` | connections and requests of another cluster's mirrors |
 //! | `levels` | what a node of an earlier release is sent and stores |
 //! | `replica_audit` | what each replica holds at rest |
 //! | `wires` | connections between nodes |
@@ -68,6 +69,7 @@ mod death;
 mod deposed;
 mod disk;
 mod fleet;
+pub(crate) mod guests;
 mod health;
 mod held;
 mod idle_audit;
@@ -242,6 +244,7 @@ pub struct World {
     heap: Heap<WorldEvent>,
     net: Chance,
     audit: audit::Inbox,
+    guests: guests::Guests,
     /// Network operations of a turn; kept for its memory.
     net_ops: Vec<NetOp>,
 }
@@ -317,6 +320,7 @@ impl World {
             heap: Heap::new(Chance::of(seed, Entity::World, Purpose::Ties)),
             net: Chance::of(seed, Entity::World, Purpose::Net),
             audit: audit::Inbox::default(),
+            guests: guests::Guests::default(),
             net_ops: Vec::new(),
             scenario,
         };

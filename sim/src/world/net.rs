@@ -483,6 +483,10 @@ impl World {
         match (piece, client) {
             _ if !held => Ok(()),
             (Piece::Bytes(bytes), Some(client)) => self.client_receives(client, conn, bytes),
+            (Piece::Bytes(bytes), None) if self.scenario.mirror.is_some() => {
+                self.guests.arrived.push((conn, Some(bytes)));
+                Ok(())
+            }
             (Piece::Bytes(bytes), None) => {
                 self.audit.receive(bytes);
                 Ok(())
@@ -497,6 +501,9 @@ impl World {
                 self.links.retire(conn);
                 match client {
                     Some(client) => self.connection_lost(client, conn),
+                    None if self.scenario.mirror.is_some() => {
+                        self.guests.arrived.push((conn, None))
+                    }
                     None => self.audit.lose(),
                 }
                 Ok(())

@@ -426,6 +426,7 @@ impl World {
             self.check_audit_events(id)?;
             self.check_manifests(id)?;
             self.start_store(id)?;
+            self.take_source_ops(id);
         }
         self.count_turn(id);
         self.tell_stands(id);

@@ -1,0 +1,220 @@
+//! Reads both clusters, and compares them with each other and with what clients were told.
+
+use super::Side;
+use super::client::Client;
+use super::history::{History, PLACES, Place, TABLE, TRIMMED};
+use crate::failure::Failure;
+use crate::scenario::Ending;
+use bytes::Bytes;
+use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_wire::batch::Batch;
+use sordini_wire::error::ErrorCode;
+
+/// A record or a marker.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Entry {
+    timestamp: i64,
+    key: Option<Bytes>,
+    value: Option<Bytes>,
+    headers: usize,
+    is_marker: bool,
+    /// Whether a `read_committed` consumer gets it.
+    is_visible: bool,
+}
+
+/// A partition, as a consumer sees it.
+#[derive(Debug, Default)]
+struct Log {
+    start: i64,
+    end: i64,
+    stable: i64,
+    entries: BTreeMap<i64, Entry>,
+}
+
+impl Log {
+    /// Adds the records of a batch from `from` on. `aborted` are the transactions that have begun.
+    fn add(&mut self, batch: &Batch, from: i64, aborted: &mut Vec<(i64, i64)>) {
+        let (is_marker, producer) = (batch.attributes().control(), batch.producer_id());
+        let is_own = |(id, first): &(i64, i64)| *id == producer && *first <= batch.last_offset();
+        let is_aborted = batch.attributes().transactional() && aborted.iter().any(is_own);
+        aborted.retain(|one| !is_marker || !is_own(one));
+        for record in
+            batch.records(1 << 20).expect("a batch opens").map(|one| one.expect("a record"))
+        {
+            let headers = record.headers().count();
+            let is_visible = !is_marker && !is_aborted && record.offset < self.stable;
+            let entry = Entry {
+                timestamp: record.timestamp,
+                key: record.key,
+                value: record.value,
+                headers,
+                is_marker,
+                is_visible,
+            };
+            self.entries.extend((record.offset >= from).then_some((record.offset, entry)));
+        }
+    }
+
+    /// The last value of each key.
+    fn table(&self, end: i64) -> BTreeMap<Bytes, Bytes> {
+        let last: BTreeMap<_, _> = self
+            .entries
+            .range(..end)
+            .map(|(_, one)| (one.key.clone(), one.value.clone()))
+            .collect();
+        last.into_iter().filter_map(|(key, value)| key.zip(value)).collect()
+    }
+}
+
+async fn read(client: &mut Client<'_, '_>, side: Side, place: Place) -> Result<Log, ErrorCode> {
+    let start = client.bound(side, place, false).await?;
+    let (mut log, mut next) = (Log { start, ..Log::default() }, start);
+    loop {
+        // Beyond the last stable offset, nothing is known of aborts.
+        let mut fetched =
+            client.fetch(side, place, next, next == start || next < log.stable).await?;
+        (log.end, log.stable) = (fetched.high_watermark, fetched.stable);
+        if fetched.batches.is_empty() && next < log.end {
+            fetched = client.fetch(side, place, next, false).await?;
+        }
+        for batch in &fetched.batches {
+            log.add(batch, next, &mut fetched.aborted);
+            next = batch.next_offset();
+        }
+        if next >= log.end {
+            client.pair().history.read += log.entries.len() as u64;
+            return Ok(log);
+        } else if fetched.batches.is_empty() {
+            return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
+        }
+    }
+}
+
+pub(super) async fn compare(client: &mut Client<'_, '_>, ending: Ending) -> Result<(), Failure> {
+    // The source is the cluster that was cut off last.
+    let source = if ending == Ending::Reverse { Side::New } else { Side::Old };
+    for place in PLACES {
+        let mut logs = Vec::new();
+        for side in [source, source.other()] {
+            let unread = |code| {
+                Failure::new(
+                    "mirror_live",
+                    format!("{place:?} cannot be read in the {} cluster: {code:?}", side.host()),
+                )
+            };
+            logs.push(read(client, side, place).await.map_err(unread)?);
+        }
+        let pair = client.pair();
+        let about =
+            |check| move |what| Failure::new(check, format!("{}-{}: {what}", place.0, place.1));
+        let (source, copy, history) = (&logs[0], &logs[1], &pair.history);
+        are_equal(history, place, source, copy).map_err(about("mirror_equal"))?;
+        is_durable(history, place, copy, pair.new.begins_ms).map_err(about("acked_durability"))?;
+        let most = pair.kafka.first_offset.max(if place == TRIMMED { history.deleted } else { 0 });
+        let what = match () {
+            () if copy.start > most => {
+                format!("the copy starts at {}, but nothing was deleted from {most} on", copy.start)
+            }
+            () if copy.stable < copy.end => format!("a transaction hangs at {}", copy.stable),
+            () if ending == Ending::None
+                && (copy.start, copy.end) != (source.start, source.end) =>
+            {
+                format!(
+                    "the copy has {}..{}, and its source {}..{}",
+                    copy.start, copy.end, source.start, source.end
+                )
+            }
+            () => continue,
+        };
+        return Err(about("mirror_live")(what));
+    }
+    Ok(())
+}
+
+/// Up to the cut-over, both have the same records, except for what compaction has removed.
+fn are_equal(history: &History, place: Place, source: &Log, copy: &Log) -> Result<(), String> {
+    let forced = history.forced.get(&place);
+    if forced.is_some() && history.truncated.contains(&place) {
+        return Ok(()); // the source was lost before it could be compared
+    }
+    let (end, stable) =
+        forced.map_or((source.end, source.end), |state| (state.end as i64, state.stable as i64));
+    let offsets = source.entries.keys().chain(copy.entries.keys());
+    for offset in offsets.filter(|offset| (source.start.max(copy.start)..end).contains(offset)) {
+        let is_equal = match (source.entries.get(offset), copy.entries.get(offset)) {
+            (Some(theirs), Some(own)) if *offset >= stable.min(source.stable) => {
+                *own == Entry { is_visible: own.is_visible, ..theirs.clone() }
+            }
+            (Some(theirs), Some(own)) => own == theirs,
+            _ => place == TABLE,
+        };
+        // Kafka's lone markers may follow the cut-over.
+        let is_late = source.entries.range(offset..).all(|(_, one)| one.is_marker)
+            && history.home == Side::New;
+        if !is_equal && !is_late {
+            return Err(format!(
+                "offset {offset} is {:?}, but the source has {:?}",
+                copy.entries.get(offset),
+                source.entries.get(offset)
+            ));
+        }
+    }
+    let is_standby = source.end == copy.end && forced.is_none();
+    match place == TABLE && is_standby && source.table(end) != copy.table(end) {
+        true => Err(format!(
+            "its table is {:?}, but the source's {:?}",
+            copy.table(end),
+            source.table(end)
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Every acknowledged record of either cluster is at its offset, once, and as visible as it should.
+fn is_durable(history: &History, place: Place, log: &Log, begins_ms: i64) -> Result<(), String> {
+    let mut seen = BTreeSet::new();
+    for (offset, entry) in log.entries.iter().filter(|(_, entry)| !entry.is_marker) {
+        let sent = history
+            .sent
+            .get((entry.timestamp - begins_ms) as usize)
+            .filter(|sent| sent.to == place);
+        let sent = sent.ok_or_else(|| format!("nobody has sent {entry:?} at offset {offset}"))?;
+        let is_aborted =
+            sent.transaction.is_some_and(|number| history.transactions[number] == Some(false));
+        if !seen.insert(entry.timestamp) && !history.truncated.contains(&place)
+            || is_aborted && entry.is_visible
+        {
+            return Err(format!("{entry:?} at offset {offset} is a duplicate, or was aborted"));
+        }
+    }
+    let forced = history.forced.get(&place);
+    for (number, sent) in history.sent.iter().enumerate().filter(|(_, sent)| sent.to == place) {
+        let Some(offset) =
+            sent.place.filter(|offset| place != TRIMMED || *offset >= history.deleted)
+        else {
+            continue;
+        };
+        let torn = forced.filter(|_| sent.side == Side::Old);
+        if torn
+            .is_some_and(|state| offset >= state.end as i64 || history.truncated.contains(&place))
+        {
+            continue;
+        }
+        let must_show =
+            sent.transaction.is_none_or(|number| history.transactions[number] == Some(true))
+                && torn.is_none_or(|state| offset < state.stable as i64);
+        match log.entries.get(&offset) {
+            None if place == TABLE && offset < log.end => {}
+            Some(entry)
+                if entry.timestamp == begins_ms + number as i64
+                    && (entry.is_visible || !must_show) => {}
+            other => {
+                return Err(format!(
+                    "the {} cluster has acknowledged record {number} at offset {offset}, which has {other:?}",
+                    sent.side.host()
+                ));
+            }
+        }
+    }
+    Ok(())
+}

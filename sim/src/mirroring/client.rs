@@ -1,0 +1,318 @@
+//! The requests of a client of either cluster. Without a response, the error is
+//! NETWORK_EXCEPTION.
+
+use super::calls::{Caller, Request};
+use super::history::Place;
+use super::{Due, Pair, Side};
+use bytes::Bytes;
+use sordini_btree::BTreeMap;
+use sordini_wire::batch::{Batch, split_prefix};
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use sordini_wire::message::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use sordini_wire::message::{Message, list_offsets, offset_commit, offset_fetch, produce};
+use sordini_wire::primitive::{Reader, Str};
+use std::cell::{RefCell, RefMut};
+use std::task::Poll;
+
+/// It exceeds the time for which OffsetFetch is held.
+const TIMEOUT_MS: u64 = 1500;
+pub(super) const GROUP: i8 = 0;
+pub(super) const TRANSACTION: i8 = 1;
+
+/// Who serves a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Server {
+    Any,
+    Leader(Place),
+    Coordinator(i8, &'static str),
+}
+
+/// A piece of a log.
+pub(super) struct Fetched {
+    pub batches: Vec<Batch>,
+    pub high_watermark: i64,
+    pub stable: i64,
+    /// The producer and first offset of each aborted transaction.
+    pub aborted: Vec<(i64, i64)>,
+}
+
+/// See the module.
+pub(super) struct Client<'p, 'w> {
+    pair: &'p RefCell<Pair<'w>>,
+    id: u32,
+    nodes: BTreeMap<(Side, Server), u32>,
+}
+
+impl<'p, 'w> Client<'p, 'w> {
+    pub fn new(pair: &'p RefCell<Pair<'w>>, id: u32) -> Client<'p, 'w> {
+        Client { pair, id, nodes: BTreeMap::new() }
+    }
+
+    /// Not to be held across an `await`.
+    pub fn pair(&self) -> RefMut<'p, Pair<'w>> {
+        self.pair.borrow_mut()
+    }
+
+    /// Runs `act` on both clusters.
+    pub fn with<R>(&self, act: impl FnOnce(&mut Pair<'w>) -> R) -> R {
+        act(&mut self.pair())
+    }
+
+    pub fn below(&self, bound: u64) -> u64 {
+        self.pair().chance.below(bound)
+    }
+
+    async fn woken(&self) -> Option<Bytes> {
+        self.pair().ready.remove(&self.id);
+        std::future::poll_fn(|_| {
+            self.pair().ready.remove(&self.id).map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
+    }
+
+    /// Sleeps for about so long.
+    pub async fn sleep(&self, ms: u64) {
+        let ms = ms / 2 + self.below(ms + 1);
+        self.with(|pair| pair.heap.push(pair.after_ms(ms), Due::Wake(self.id)));
+        self.woken().await;
+    }
+
+    async fn exchange(&self, side: Side, node: u32, request: Request) -> Option<Bytes> {
+        self.pair().call((Caller::Client(self.id), side, node), 0, request);
+        self.woken().await
+    }
+
+    async fn ask<Q: Message, R: Message>(
+        &self,
+        side: Side,
+        node: u32,
+        version: i16,
+        request: &Q,
+    ) -> Option<R> {
+        let request = Request {
+            key: Q::API_KEY,
+            version,
+            body: request.to_bytes(version),
+            timeout_ms: TIMEOUT_MS,
+        };
+        let body = self.exchange(side, node, request).await?;
+        Some(R::decode(&mut Reader::new(body), version).expect("a broker's response can be read"))
+    }
+
+    async fn locate(&mut self, side: Side, server: Server) -> Option<u32> {
+        if let Some(node) = self.nodes.get(&(side, server)) {
+            return Some(*node);
+        }
+        let nodes = self.pair().nodes(side);
+        let any = self.below(nodes.into()) as u32;
+        let node = match server {
+            Server::Any => return Some(any),
+            Server::Leader((topic, index)) => {
+                let topics = Some(vec![MetadataRequestTopic {
+                    name: Some(Str::of(topic)),
+                    ..Default::default()
+                }]);
+                let request = MetadataRequest {
+                    topics,
+                    allow_auto_topic_creation: false,
+                    ..Default::default()
+                };
+                let response: MetadataResponse = self.ask(side, any, 12, &request).await?;
+                response
+                    .topics
+                    .first()?
+                    .partitions
+                    .iter()
+                    .find(|one| one.partition_index == index)?
+                    .leader_id
+            }
+            Server::Coordinator(key_type, key) => {
+                let request = FindCoordinatorRequest {
+                    key_type,
+                    coordinator_keys: vec![Str::of(key)],
+                    ..Default::default()
+                };
+                let response: FindCoordinatorResponse = self.ask(side, any, 4, &request).await?;
+                response.coordinators.first().filter(|one| one.error_code == 0)?.node_id
+            }
+        };
+        // A single broker has the default ID.
+        let node = u32::try_from(node).ok()?.min(nodes - 1);
+        self.nodes.insert((side, server), node);
+        Some(node)
+    }
+
+    /// Sends a request to its server, which is looked up again unless `read` succeeds.
+    pub async fn call<Q: Message, R: Message, T>(
+        &mut self,
+        (side, server): (Side, Server),
+        version: i16,
+        request: &Q,
+        read: impl FnOnce(R) -> Result<T, i16>,
+    ) -> Result<T, ErrorCode> {
+        let node = self.locate(side, server).await.ok_or(ErrorCode::NETWORK_EXCEPTION)?;
+        let response = self.ask(side, node, version, request).await;
+        let result = response.map_or(Err(ErrorCode::NETWORK_EXCEPTION.0), read).map_err(ErrorCode);
+        if result.is_err() {
+            self.nodes.remove(&(side, server));
+        }
+        result
+    }
+
+    pub async fn produce(
+        &mut self,
+        side: Side,
+        place: Place,
+        batch: Bytes,
+        id: Option<Str>,
+    ) -> Result<i64, ErrorCode> {
+        let partition_data = vec![produce::PartitionProduceData {
+            index: place.1,
+            records: Some(batch.into()),
+            ..Default::default()
+        }];
+        let topic_data = vec![produce::TopicProduceData {
+            name: Str::of(place.0),
+            partition_data,
+            ..Default::default()
+        }];
+        let request = produce::ProduceRequest {
+            transactional_id: id,
+            acks: -1,
+            timeout_ms: 1000,
+            topic_data,
+            ..Default::default()
+        };
+        let read = |response: produce::ProduceResponse| {
+            let result = &response.responses[0].partition_responses[0];
+            checked(result.error_code, result.base_offset)
+        };
+        self.call((side, Server::Leader(place)), 9, &request, read).await
+    }
+
+    pub async fn fetch(
+        &mut self,
+        side: Side,
+        place: Place,
+        offset: i64,
+        is_committed: bool,
+    ) -> Result<Fetched, ErrorCode> {
+        let partitions = vec![FetchPartition {
+            partition: place.1,
+            fetch_offset: offset,
+            partition_max_bytes: 1 << 20,
+            ..Default::default()
+        }];
+        let topics = vec![FetchTopic { topic: Str::of(place.0), partitions, ..Default::default() }];
+        let request =
+            FetchRequest { isolation_level: is_committed.into(), topics, ..Default::default() };
+        let read = |response: FetchResponse| {
+            let data = response
+                .responses
+                .first()
+                .and_then(|topic| topic.partitions.first())
+                .ok_or(response.error_code)?;
+            let records =
+                data.records.as_ref().and_then(|all| all.contiguous()).unwrap_or_default();
+            let fetched = Fetched {
+                batches: split_prefix(records).expect("a broker sends batches").0.into_vec(),
+                high_watermark: data.high_watermark,
+                stable: data.last_stable_offset,
+                aborted: data
+                    .aborted_transactions
+                    .iter()
+                    .flatten()
+                    .map(|one| (one.producer_id, one.first_offset))
+                    .collect(),
+            };
+            checked(data.error_code, fetched)
+        };
+        self.call((side, Server::Leader(place)), 12, &request, read).await
+    }
+
+    /// The high watermark, or else the log start offset.
+    pub async fn bound(
+        &mut self,
+        side: Side,
+        place: Place,
+        is_end: bool,
+    ) -> Result<i64, ErrorCode> {
+        use list_offsets::*;
+        let timestamp = if is_end { -1 } else { -2 };
+        let partitions = vec![ListOffsetsPartition {
+            partition_index: place.1,
+            timestamp,
+            ..Default::default()
+        }];
+        let topics =
+            vec![ListOffsetsTopic { name: Str::of(place.0), partitions, ..Default::default() }];
+        let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
+        let read = |response: ListOffsetsResponse| {
+            let result = &response.topics[0].partitions[0];
+            checked(result.error_code, result.offset)
+        };
+        self.call((side, Server::Leader(place)), 7, &request, read).await
+    }
+
+    pub async fn commit(
+        &mut self,
+        side: Side,
+        group: &'static str,
+        place: Place,
+        offset: i64,
+    ) -> Result<(), ErrorCode> {
+        use offset_commit::*;
+        let partitions = vec![OffsetCommitRequestPartition {
+            partition_index: place.1,
+            committed_offset: offset,
+            ..Default::default()
+        }];
+        let topics = vec![OffsetCommitRequestTopic {
+            name: Str::of(place.0),
+            partitions,
+            ..Default::default()
+        }];
+        let request =
+            OffsetCommitRequest { group_id: Str::of(group), topics, ..Default::default() };
+        let read = |response: OffsetCommitResponse| {
+            checked(response.topics[0].partitions[0].error_code, ())
+        };
+        self.call((side, Server::Coordinator(GROUP, group)), 8, &request, read).await
+    }
+
+    /// A group's offset, or -1. A monitor asks for all topics, and so waits for no mirror.
+    pub async fn committed(
+        &mut self,
+        side: Side,
+        group: &'static str,
+        place: Place,
+        is_monitor: bool,
+    ) -> Result<i64, ErrorCode> {
+        use offset_fetch::*;
+        let topic = OffsetFetchRequestTopics {
+            name: Str::of(place.0),
+            partition_indexes: vec![place.1],
+            ..Default::default()
+        };
+        let topics = (!is_monitor).then(|| vec![topic]);
+        let groups = vec![OffsetFetchRequestGroup {
+            group_id: Str::of(group),
+            topics,
+            ..Default::default()
+        }];
+        let read = |response: OffsetFetchResponse| {
+            let found = response.groups[0].topics.iter().flat_map(|topic| &topic.partitions).next();
+            checked(response.groups[0].error_code, ())?;
+            found.map_or(Ok(-1), |found| checked(found.error_code, found.committed_offset))
+        };
+        let request = OffsetFetchRequest { groups, ..Default::default() };
+        self.call((side, Server::Coordinator(GROUP, group)), 8, &request, read).await
+    }
+}
+
+/// The value, unless there is an error.
+pub(super) fn checked<T>(code: i16, value: T) -> Result<T, i16> {
+    if code == 0 { Ok(value) } else { Err(code) }
+}

@@ -1,0 +1,181 @@
+//! A scripted Kafka, with the habits in which it differs from Sordini.
+//!
+//! It acknowledges before its high watermark moves, and can lose what it has acknowledged. Its
+//! ACLs reach each broker late. It writes markers to partitions without records, its cleaner
+//! leaves gaps and sparse batches, and it grants no fetch session.
+
+mod admin;
+mod data;
+
+use super::Pair;
+use super::calls::Request;
+use super::history::{CONSUMED, Place, TRIMMED};
+use crate::chance::Chance;
+use crate::heap::{MS, Nanos};
+use bytes::Bytes;
+use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_wire::api::ApiKey;
+use sordini_wire::batch::Batch;
+use sordini_wire::message::Message;
+use sordini_wire::primitive::{Reader, Str, Uuid};
+
+pub(super) const BROKERS: u32 = 2;
+/// `delete.retention.ms`.
+pub(super) const TOMBSTONES_MS: &str = "1500";
+
+/// A batch in a log.
+#[derive(Clone, Debug)]
+struct Stored {
+    batch: Batch,
+    /// When the high watermark passes it.
+    replicated_at: Nanos,
+}
+
+#[derive(Debug, Default)]
+struct Partition {
+    log: Vec<Stored>,
+    start: i64,
+    end: i64,
+    epoch: i32,
+    /// The offset of each batch by its producer, epoch and sequence.
+    sequences: BTreeMap<(i64, i16, i32), i64>,
+    /// The first offset of the open transaction, and the producer, first offset and marker of the
+    /// aborted ones.
+    open: Option<i64>,
+    aborted: Vec<(i64, i64, i64)>,
+}
+
+#[derive(Debug)]
+struct Topic {
+    id: Uuid,
+    configs: Vec<(Str, Option<Str>)>,
+    partitions: Vec<Partition>,
+    /// Whether an ACL denies Write, and from when on each broker knows that.
+    fence: (bool, [Nanos; BROKERS as usize]),
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Kafka {
+    /// A restart ends all connections.
+    pub life: u64,
+    pub first_offset: i64,
+    down_until: Nanos,
+    now: Nanos,
+    chance: Chance,
+    topics: BTreeMap<Str, Topic>,
+    offsets: BTreeMap<(Str, Str, i32), i64>,
+    next_producer: i64,
+    /// The epoch of the only transactional producer, and the partitions of its transaction.
+    transaction: (i16, BTreeSet<(Str, i32)>),
+}
+
+impl Partition {
+    fn leader(&self, index: i32) -> u32 {
+        (self.epoch + index) as u32 % BROKERS
+    }
+
+    fn high_watermark(&self, now: Nanos) -> i64 {
+        let first = self.log.iter().find(|stored| stored.replicated_at > now);
+        first.map_or(self.end, |stored| stored.batch.base_offset()).max(self.start)
+    }
+}
+
+impl Topic {
+    fn is_fenced_at(&self, broker: u32, now: Nanos) -> bool {
+        self.fence.0 == (self.fence.1[broker as usize] <= now)
+    }
+}
+
+impl Kafka {
+    pub fn new(chance: Chance, first_offset: i64) -> Kafka {
+        let (topics, offsets, transaction) = Default::default();
+        Kafka {
+            life: 0,
+            first_offset,
+            down_until: 0,
+            now: 0,
+            chance,
+            topics,
+            offsets,
+            next_producer: 1,
+            transaction,
+        }
+    }
+
+    fn partition(&mut self, topic: &str, index: i32) -> Option<&mut Partition> {
+        self.topics.get_mut(topic)?.partitions.get_mut(usize::try_from(index).ok()?)
+    }
+
+    /// Whether a producer's batch is still at the offset that it was given.
+    pub fn has(&mut self, (topic, index): Place, offset: i64, sent: &Bytes) -> bool {
+        let batch = Batch::parse(sent.clone()).expect("a batch");
+        let key = (batch.producer_id(), batch.producer_epoch(), batch.base_sequence());
+        self.partition(topic, index)
+            .is_some_and(|partition| partition.sequences.get(&key) == Some(&offset))
+    }
+
+    /// Whether a topic has had its fence for so long that a mirror must have seen it.
+    pub fn is_fenced(&self, now: Nanos) -> bool {
+        self.topics.values().any(|topic| topic.fence.0 && topic.fence.1[0] + 3000 * MS < now)
+    }
+
+    /// The response, and how long it is held. None if the broker is down.
+    pub fn serve(&mut self, now: Nanos, broker: u32, request: &Request) -> (Option<Bytes>, Nanos) {
+        fn run<Q: Message, R: Message>(request: &Request, handle: impl FnOnce(Q) -> R) -> Bytes {
+            let decoded = Q::decode(&mut Reader::new(request.body.clone()), request.version);
+            handle(decoded.expect("a request can be read")).to_bytes(request.version)
+        }
+        if now < self.down_until {
+            return (None, 0);
+        }
+        self.now = now;
+        let mut wait = 0;
+        let response = match ApiKey(request.key) {
+            ApiKey::PRODUCE => run(request, |r| self.produce(broker, r)),
+            ApiKey::FETCH => run(request, |r| self.fetch(broker, r, &mut wait)),
+            ApiKey::LIST_OFFSETS => run(request, |r| self.list_offsets(broker, r)),
+            ApiKey::DELETE_RECORDS => run(request, |r| self.delete_records(r)),
+            ApiKey::INIT_PRODUCER_ID => run(request, |r| self.init_producer(r)),
+            ApiKey::ADD_PARTITIONS_TO_TXN => run(request, |r| self.add_partitions(r)),
+            ApiKey::END_TXN => run(request, |r| self.end_transaction(r)),
+            ApiKey::METADATA => run(request, |r| self.metadata(r)),
+            ApiKey::FIND_COORDINATOR => run(request, admin::find_coordinator),
+            ApiKey::LIST_GROUPS => run(request, |r| self.list_groups(broker, r)),
+            ApiKey::OFFSET_COMMIT => run(request, |r| self.commit(r)),
+            ApiKey::OFFSET_FETCH => run(request, |r| self.committed(r)),
+            ApiKey::CREATE_TOPICS => run(request, |r| self.create_topic(r)),
+            ApiKey::CREATE_PARTITIONS => run(request, |r| self.grow_topic(r)),
+            ApiKey::DESCRIBE_CONFIGS => run(request, |r| self.describe_configs(r)),
+            ApiKey::DESCRIBE_ACLS => run(request, |r| self.describe_acls(broker, r)),
+            ApiKey::CREATE_ACLS => run(request, |r| self.create_acls(r)),
+            ApiKey::DELETE_ACLS => run(request, |r| self.delete_acls(r)),
+            key => admin::empty_response(key, request.version),
+        };
+        (Some(response), wait)
+    }
+}
+
+/// A restart or an election. With `loses`, the new leader lacks the last batches.
+pub(super) fn upset(pair: &mut Pair<'_>, loses: bool) {
+    let (kafka, place) = (&mut pair.kafka, *pair.chance.pick(&[TRIMMED, CONSUMED]));
+    let (restarts, count) = (pair.chance.odds(1, 2), 1 + pair.chance.index(3));
+    if restarts {
+        (kafka.life, kafka.down_until) = (kafka.life + 1, pair.now + pair.chance.below(200) * MS);
+    }
+    let partition = kafka.partition(place.0, place.1).expect("the operator has created it");
+    // A sole replica that has lost its page cache may keep its epoch.
+    partition.epoch += i32::from(!restarts || pair.chance.odds(1, 2));
+    let kept = partition.log.len().saturating_sub(count);
+    let first = partition.log.get(kept).map(|stored| stored.batch.base_offset());
+    let lost = first.filter(|first| loses && *first >= partition.start.max(pair.history.deleted));
+    if let Some(from) = lost {
+        partition.log.truncate(kept);
+        partition.end = from;
+        partition.sequences.retain(|_, offset| *offset < from);
+        pair.history.lose(place, from);
+    }
+    pair.tell(|| {
+        format!("Kafka: {place:?} has a new leader (restart: {restarts}), and loses from {lost:?}")
+    });
+}

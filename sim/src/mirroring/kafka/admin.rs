@@ -1,0 +1,286 @@
+//! The scripted Kafka's topics, groups and ACLs. Broker 0 coordinates everything.
+
+use super::{BROKERS, Kafka, Partition, Topic};
+use crate::heap::MS;
+use crate::mirroring::Side;
+use crate::scenario::Mirroring;
+use bytes::Bytes;
+use sordini_btree::BTreeSet;
+use sordini_wire::api::ApiKey;
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::{Message, api_versions, create_acls, create_partitions, create_topics};
+use sordini_wire::message::{delete_acls, describe_acls, describe_client_quotas, describe_configs};
+use sordini_wire::message::{describe_user_scram_credentials as scram, find_coordinator};
+use sordini_wire::message::{list_groups, metadata, offset_commit, offset_fetch};
+use sordini_wire::primitive::{Str, Uuid};
+
+/// The codes of an ACL that denies Write on a topic.
+const TOPIC: i8 = 2;
+const WRITE: i8 = 4;
+const DENY: i8 = 2;
+
+/// It has no features, quotas or users.
+pub(super) fn empty_response(key: ApiKey, version: i16) -> Bytes {
+    match key {
+        ApiKey::API_VERSIONS => api_versions::ApiVersionsResponse::default().to_bytes(version),
+        ApiKey::DESCRIBE_CLIENT_QUOTAS => {
+            describe_client_quotas::DescribeClientQuotasResponse::default().to_bytes(version)
+        }
+        ApiKey::DESCRIBE_USER_SCRAM_CREDENTIALS => {
+            scram::DescribeUserScramCredentialsResponse::default().to_bytes(version)
+        }
+        _ => panic!("the scripted Kafka does not serve {key:?}"),
+    }
+}
+
+pub(super) fn find_coordinator(
+    request: find_coordinator::FindCoordinatorRequest,
+) -> find_coordinator::FindCoordinatorResponse {
+    let (host, port) = (Str::of(Side::Old.host()), Mirroring::FIRST_PORT.into());
+    let one =
+        |key| find_coordinator::Coordinator { key, host: host.clone(), port, ..Default::default() };
+    let coordinators = request.coordinator_keys.into_iter().map(one).collect();
+    find_coordinator::FindCoordinatorResponse { coordinators, ..Default::default() }
+}
+
+impl Kafka {
+    pub(super) fn metadata(
+        &self,
+        request: metadata::MetadataRequest,
+    ) -> metadata::MetadataResponse {
+        let names: Vec<Str> = match request.topics {
+            Some(topics) => topics.into_iter().filter_map(|topic| topic.name).collect(),
+            None => self.topics.keys().cloned().collect(),
+        };
+        let partition =
+            |(partition_index, one): (i32, &Partition)| metadata::MetadataResponsePartition {
+                partition_index,
+                leader_id: one.leader(partition_index) as i32,
+                leader_epoch: one.epoch,
+                ..Default::default()
+            };
+        let topic = |name: Str| match self.topics.get(&name) {
+            Some(topic) => {
+                let partitions = (0..).zip(&topic.partitions).map(partition).collect();
+                metadata::MetadataResponseTopic {
+                    name: Some(name),
+                    topic_id: topic.id,
+                    partitions,
+                    ..Default::default()
+                }
+            }
+            None => metadata::MetadataResponseTopic {
+                name: Some(name),
+                error_code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0,
+                ..Default::default()
+            },
+        };
+        let broker = |node_id| metadata::MetadataResponseBroker {
+            node_id,
+            host: Str::of(Side::Old.host()),
+            port: i32::from(Mirroring::FIRST_PORT) + node_id,
+            ..Default::default()
+        };
+        metadata::MetadataResponse {
+            brokers: (0..BROKERS as i32).map(broker).collect(),
+            cluster_id: Some(Str::of("kafka")),
+            topics: names.into_iter().map(topic).collect(),
+            ..Default::default()
+        }
+    }
+
+    fn resize(&mut self, name: &str, count: i32) {
+        let new = || Partition {
+            start: self.first_offset,
+            end: self.first_offset,
+            ..Partition::default()
+        };
+        self.topics
+            .get_mut(name)
+            .expect("it was created")
+            .partitions
+            .resize_with(count as usize, new);
+    }
+
+    pub(super) fn create_topic(
+        &mut self,
+        request: create_topics::CreateTopicsRequest,
+    ) -> create_topics::CreateTopicsResponse {
+        for asked in request.topics {
+            let id = Uuid(u128::from(self.chance.bits() | 1 << 63).to_le_bytes());
+            let configs =
+                asked.configs.into_iter().map(|config| (config.name, config.value)).collect();
+            let topic = Topic { id, configs, partitions: Vec::new(), fence: Default::default() };
+            if self.topics.entry(asked.name.clone()).or_insert(topic).partitions.is_empty() {
+                self.resize(&asked.name, asked.num_partitions);
+            }
+        }
+        create_topics::CreateTopicsResponse {
+            topics: vec![Default::default()],
+            ..Default::default()
+        }
+    }
+
+    pub(super) fn grow_topic(
+        &mut self,
+        request: create_partitions::CreatePartitionsRequest,
+    ) -> create_partitions::CreatePartitionsResponse {
+        self.resize(&request.topics[0].name, request.topics[0].count);
+        create_partitions::CreatePartitionsResponse {
+            results: vec![Default::default()],
+            ..Default::default()
+        }
+    }
+
+    pub(super) fn describe_configs(
+        &self,
+        request: describe_configs::DescribeConfigsRequest,
+    ) -> describe_configs::DescribeConfigsResponse {
+        use describe_configs::*;
+        let config = |(name, value)| DescribeConfigsResourceResult {
+            name,
+            value,
+            config_source: 1,
+            ..Default::default()
+        };
+        let result = |asked: DescribeConfigsResource| {
+            let configs =
+                self.topics[&asked.resource_name].configs.iter().cloned().map(config).collect();
+            DescribeConfigsResult {
+                resource_name: asked.resource_name,
+                configs,
+                ..Default::default()
+            }
+        };
+        DescribeConfigsResponse {
+            results: request.resources.into_iter().map(result).collect(),
+            ..Default::default()
+        }
+    }
+
+    pub(super) fn list_groups(
+        &self,
+        broker: u32,
+        _: list_groups::ListGroupsRequest,
+    ) -> list_groups::ListGroupsResponse {
+        let ids: BTreeSet<&Str> =
+            self.offsets.keys().map(|(group, ..)| group).filter(|_| broker == 0).collect();
+        let groups = ids
+            .into_iter()
+            .map(|id| list_groups::ListedGroup { group_id: id.clone(), ..Default::default() });
+        list_groups::ListGroupsResponse { groups: groups.collect(), ..Default::default() }
+    }
+
+    pub(super) fn commit(
+        &mut self,
+        request: offset_commit::OffsetCommitRequest,
+    ) -> offset_commit::OffsetCommitResponse {
+        let (topic, asked) = (&request.topics[0].name, &request.topics[0].partitions[0]);
+        self.offsets.insert(
+            (request.group_id.clone(), topic.clone(), asked.partition_index),
+            asked.committed_offset,
+        );
+        let topics = vec![offset_commit::OffsetCommitResponseTopic {
+            partitions: vec![Default::default()],
+            ..Default::default()
+        }];
+        offset_commit::OffsetCommitResponse { topics, ..Default::default() }
+    }
+
+    pub(super) fn committed(
+        &self,
+        request: offset_fetch::OffsetFetchRequest,
+    ) -> offset_fetch::OffsetFetchResponse {
+        use offset_fetch::*;
+        let topic = |((_, name, index), offset): (&(Str, Str, i32), &i64)| {
+            let partition = OffsetFetchResponsePartitions {
+                partition_index: *index,
+                committed_offset: *offset,
+                ..Default::default()
+            };
+            OffsetFetchResponseTopics {
+                name: name.clone(),
+                partitions: vec![partition],
+                ..Default::default()
+            }
+        };
+        let group = |asked: OffsetFetchRequestGroup| {
+            let topics = self
+                .offsets
+                .iter()
+                .filter(|((group, ..), _)| *group == asked.group_id)
+                .map(topic)
+                .collect();
+            OffsetFetchResponseGroup { group_id: asked.group_id, topics, ..Default::default() }
+        };
+        OffsetFetchResponse {
+            groups: request.groups.into_iter().map(group).collect(),
+            ..Default::default()
+        }
+    }
+
+    pub(super) fn describe_acls(
+        &self,
+        broker: u32,
+        _: describe_acls::DescribeAclsRequest,
+    ) -> describe_acls::DescribeAclsResponse {
+        use describe_acls::*;
+        let (principal, host) = (Str::of("User:*"), Str::of("*"));
+        let acl = AclDescription {
+            principal,
+            host,
+            operation: WRITE,
+            permission_type: DENY,
+            ..Default::default()
+        };
+        let fenced = self.topics.iter().filter(|(_, topic)| topic.is_fenced_at(broker, self.now));
+        let resource = |name: &Str| DescribeAclsResource {
+            resource_type: TOPIC,
+            resource_name: name.clone(),
+            acls: vec![acl.clone()],
+            ..Default::default()
+        };
+        DescribeAclsResponse {
+            resources: fenced.map(|(name, _)| resource(name)).collect(),
+            ..Default::default()
+        }
+    }
+
+    fn set_fence(&mut self, name: &str, is_fenced: bool) {
+        let known_at = [0, *self.chance.pick(&[0, 10, 300])].map(|ms| self.now + ms * MS);
+        if let Some(topic) = self.topics.get_mut(name).filter(|topic| topic.fence.0 != is_fenced) {
+            topic.fence = (is_fenced, known_at);
+        }
+    }
+
+    pub(super) fn create_acls(
+        &mut self,
+        request: create_acls::CreateAclsRequest,
+    ) -> create_acls::CreateAclsResponse {
+        for acl in &request.creations {
+            assert_eq!(
+                (acl.operation, acl.permission_type),
+                (WRITE, DENY),
+                "only a fence is needed"
+            );
+            self.set_fence(&acl.resource_name, true);
+        }
+        create_acls::CreateAclsResponse {
+            results: vec![Default::default(); request.creations.len()],
+            ..Default::default()
+        }
+    }
+
+    pub(super) fn delete_acls(
+        &mut self,
+        request: delete_acls::DeleteAclsRequest,
+    ) -> delete_acls::DeleteAclsResponse {
+        for filter in &request.filters {
+            self.set_fence(
+                filter.resource_name_filter.as_deref().expect("a filter names its topic"),
+                false,
+            );
+        }
+        delete_acls::DeleteAclsResponse::default()
+    }
+}

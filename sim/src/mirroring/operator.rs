@@ -1,0 +1,438 @@
+//! The operator: creates the mirror, remedies its failures as the manual says, and cuts over.
+
+mod admin;
+
+use super::calls::{Outage, PASSWORD};
+use super::client::Client;
+use super::history::{LATE, LEDGERS, PLACES, PLAIN, TABLE, TRIMMED};
+use super::{Side, audit, kafka, workload};
+use crate::failure::Failure;
+use crate::heap::MS;
+use crate::scenario::{Ending, Mirroring};
+use sordini_btree::BTreeSet;
+use sordini_core::base::mirror::{Cause, Fence, MirrorCommand, MirrorReply, MirrorStatus};
+use sordini_core::base::mirror::{Phase, TopicEnds, TopicStatus, Without};
+
+const NAME: &str = "m";
+const POLL_MS: u64 = 40;
+
+struct Operator<'p, 'w> {
+    client: Client<'p, 'w>,
+    story: Mirroring,
+    /// The cluster that has the mirror.
+    side: Side,
+    /// The copies that are tiered.
+    tiered: BTreeSet<[u8; 16]>,
+}
+
+fn failure(what: String) -> Failure {
+    Failure::new("mirror_live", what)
+}
+
+pub(super) async fn operate(client: Client<'_, '_>) -> Result<(), Failure> {
+    let (story, span) = client.with(|pair| (pair.story.clone(), pair.new.scenario.span));
+    let mut operator = Operator { client, story, side: Side::New, tiered: BTreeSet::new() };
+    for (topic, partitions) in [(PLAIN, 2), (TABLE.0, 1), (LEDGERS[0].0, 1), (LEDGERS[1].0, 1)] {
+        admin::create_topic(&mut operator.client, topic, partitions).await;
+    }
+    // The source has some history.
+    operator.client.sleep(300).await;
+    operator.create().await?;
+    operator.run(MirrorCommand::Start { name: NAME.into(), patterns: vec!["m-.*".into()] }).await?;
+    let stop_at = span / 2 + operator.client.below(span / 2);
+    operator.follow(stop_at).await?;
+    let ending = operator.story.ending;
+    match ending {
+        Ending::None => {}
+        Ending::Force => operator.force().await?,
+        _ => operator.stop().await?,
+    }
+    if ending == Ending::Reverse {
+        operator.reverse().await?;
+    }
+    operator.client.sleep(400).await;
+    operator.wait("the faults to end", |client, _| !client.pair().new.stormy).await?;
+    operator.client.pair().history.is_over = true;
+    operator
+        .wait("the producers to finish", |client, _| client.pair().history.producers == 0)
+        .await?;
+    operator.audit().await
+}
+
+impl Operator<'_, '_> {
+    /// Repeats a command until it has a reply.
+    async fn try_run(&mut self, command: MirrorCommand) -> Result<MirrorReply, String> {
+        self.client.with(|pair| pair.awaited = format!("a reply to {command:?}"));
+        let has_password =
+            matches!(command, MirrorCommand::Create { .. } | MirrorCommand::Update { .. });
+        loop {
+            if let Some(reply) = admin::command(
+                &mut self.client,
+                self.side,
+                &command,
+                has_password.then_some(PASSWORD),
+            )
+            .await
+            {
+                self.client.pair().tell(|| format!("operator: {command:?}: {reply:?}"));
+                return reply;
+            }
+            self.client.sleep(POLL_MS).await;
+        }
+    }
+
+    async fn run(&mut self, command: MirrorCommand) -> Result<MirrorReply, Failure> {
+        let refused = format!("{command:?} is refused");
+        self.try_run(command).await.map_err(|why| failure(format!("{refused}: {why}")))
+    }
+
+    async fn create(&mut self) -> Result<(), Failure> {
+        let (other, throttle_bytes) =
+            (self.side.other(), [0, 0, 100_000][self.client.below(3) as usize]);
+        let nodes = self.client.pair().nodes(other) as u16;
+        let addresses: Vec<_> =
+            (0..nodes).map(|n| format!("{}:{}", other.host(), Mirroring::FIRST_PORT + n)).collect();
+        let (name, source, without) = (NAME.into(), addresses.join(","), Without::default());
+        self.run(MirrorCommand::Create { name, source, throttle_bytes, without }).await.map(drop)
+    }
+
+    /// The mirror's status, after the remedies that it calls for.
+    async fn look(&mut self, awaited: &str) -> Result<MirrorStatus, Failure> {
+        let status = loop {
+            self.client.sleep(POLL_MS).await;
+            match admin::describe(&mut self.client, self.side).await {
+                Some(status) => break status,
+                None => self.client.pair().awaited = format!("{awaited}, without a status"),
+            }
+        };
+        if status.problem.contains("lacks the credentials") && self.client.below(10) == 0 {
+            self.run(MirrorCommand::Update {
+                name: NAME.into(),
+                source: None,
+                throttle_bytes: None,
+            })
+            .await?;
+        }
+        for topic in status.topics.iter().filter(|topic| topic.phase == Phase::Mirroring) {
+            self.remedy(topic).await?;
+        }
+        let troubled = status
+            .topics
+            .iter()
+            .filter(|t| t.behind > 0 || t.phase != Phase::Stopped && t.lag_ms != Some(0));
+        let troubled: Vec<_> =
+            troubled.map(|t| (&t.topic, t.phase, t.lag_ms, &t.problem)).collect();
+        let MirrorStatus { problem, stop_progress, stop_error, not_copied, .. } = &status;
+        self.client.pair().awaited = format!(
+            "{awaited}: {problem} {stop_progress} {stop_error} {not_copied:?} {troubled:?}"
+        );
+        Ok(status)
+    }
+
+    async fn wait(
+        &mut self,
+        awaited: &str,
+        is_done: impl Fn(&Client<'_, '_>, &MirrorStatus) -> bool,
+    ) -> Result<MirrorStatus, Failure> {
+        loop {
+            let status = self.look(awaited).await?;
+            if is_done(&self.client, &status) {
+                return Ok(status);
+            }
+        }
+    }
+
+    /// A failure must have its cause.
+    async fn remedy(&mut self, topic: &TopicStatus) -> Result<(), Failure> {
+        let Some(first) = topic.failures.first() else {
+            if topic.topic == PLAIN
+                && !self.tiered.contains(&topic.id)
+                && admin::tier(&mut self.client, self.side).await
+            {
+                self.tiered.insert(topic.id);
+            }
+            return Ok(());
+        };
+        let place = PLACES.into_iter().find(|place| *place == (&*topic.topic, first.partition));
+        let has_cause = self.client.with(|pair| match first.cause {
+            Cause::Diverged | Cause::Truncated => {
+                place.is_some_and(|place| pair.history.truncated.contains(&place))
+            }
+            Cause::Overtaken => place == Some(TRIMMED) && first.at as i64 <= pair.history.deleted,
+            Cause::Tombstones => place == Some(TABLE),
+            // A broker of the source may not know a new topic yet. That ends by itself.
+            Cause::Deleted => pair.old.is_some(),
+            _ => false,
+        });
+        match first.cause {
+            _ if !has_cause => {
+                return Err(failure(format!(
+                    "{} has failed without a cause: {first}",
+                    topic.topic
+                )));
+            }
+            Cause::Deleted => {}
+            _ if self.client.pair().calls.is_source_lost => {}
+            Cause::Overtaken => {
+                let patterns = vec![topic.topic.clone()];
+                _ = self
+                    .try_run(MirrorCommand::Resume { name: NAME.into(), patterns, skips: true })
+                    .await;
+            }
+            _ => {
+                self.client.with(|pair| {
+                    pair.history.has_recopied |= topic.topic == PLAIN;
+                    pair.history.has_tombstones = false;
+                });
+                admin::delete_topic(&mut self.client, self.side, topic.id).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Watches the mirror until this time, while the source changes.
+    async fn follow(&mut self, until: u64) -> Result<(), Failure> {
+        let (mut steps, mut losses, mut has_table) = (0, self.story.losses, false);
+        while steps < 2 || losses > 0 || self.client.pair().now < until {
+            let status = self.look("the time to stop").await?;
+            if !has_table && status.topics.iter().any(|t| t.topic == TABLE.0 && !t.is_first_copy) {
+                has_table = true;
+                self.client
+                    .with(|pair| pair.history.has_tombstones = !pair.history.has_wrong_clocks);
+            }
+            match self.client.below(24) {
+                0..4 if steps == 0 => admin::create_topic(&mut self.client, LATE.0, 1).await,
+                0..4 if steps == 1 => admin::grow_topic(&mut self.client, LATE.0, 2).await,
+                4 => {
+                    self.run(MirrorCommand::Pause { name: NAME.into(), patterns: Vec::new() })
+                        .await?;
+                    let pause_ms = [50, 50, 400, 1500][self.client.below(4) as usize];
+                    self.client.sleep(pause_ms).await;
+                    self.run(MirrorCommand::Resume {
+                        name: NAME.into(),
+                        patterns: Vec::new(),
+                        skips: false,
+                    })
+                    .await?;
+                    continue;
+                }
+                5..8 if self.story.is_kafka => {
+                    let loses = losses > 0 && self.client.below(3) > 0;
+                    losses -= u64::from(loses);
+                    self.client.with(|pair| kafka::upset(pair, loses));
+                    continue;
+                }
+                _ => continue,
+            }
+            steps += 1;
+        }
+        Ok(())
+    }
+
+    /// Begins a cut-over of all topics. False if it is refused for now.
+    async fn begin_stop(&mut self, is_forced: bool, timeout_ms: u64) -> bool {
+        let stop = |confirmed| MirrorCommand::Stop {
+            name: NAME.into(),
+            patterns: Vec::new(),
+            is_forced,
+            timeout_ms,
+            confirmed,
+        };
+        let Ok(MirrorReply::Plan { topics }) = self.try_run(stop(Vec::new())).await else {
+            return false;
+        };
+        if topics.len() < 5 && !is_forced {
+            return false;
+        }
+        if self.story.stalls_fetches && !is_forced {
+            self.story.stalls_fetches = false;
+            self.client.with(|pair| {
+                let during = pair.now..pair.after_ms(pair.interval_ms() * 3 / 2);
+                pair.calls.outages.push(Outage {
+                    during,
+                    stalls: true,
+                    is_of_fetches: true,
+                    node: None,
+                });
+            });
+            self.client.sleep(150).await;
+        }
+        let confirmed = topics.into_iter().map(|planned| planned.topic).collect();
+        matches!(self.try_run(stop(confirmed)).await, Ok(MirrorReply::Done { .. }))
+    }
+
+    /// Cuts over, as often as it takes. Returns when the producers have been told.
+    async fn stop(&mut self) -> Result<(), Failure> {
+        self.client.pair().history.is_moving = true;
+        let mut timeout_ms = [20, 6000, 6000][self.client.below(3) as usize];
+        let mut bystander = None;
+        loop {
+            let status = self.look("a cut-over").await?;
+            if status.topics.len() == 5 && status.topics.iter().all(|t| t.phase == Phase::Stopped) {
+                break;
+            } else if status.topics.iter().any(|topic| topic.phase.is_stopping()) {
+                continue;
+            } else if !status.stop_error.is_empty() {
+                self.expect_unfenced().await?;
+            }
+            if self.story.hides_fence
+                && timeout_ms > 20
+                && status.topics.iter().all(|t| t.lag_ms == Some(0))
+            {
+                self.story.hides_fence = false;
+                bystander = self.hide_metadata().await;
+            }
+            let has_begun = self.begin_stop(false, timeout_ms).await;
+            timeout_ms = if has_begun { 6000 } else { timeout_ms };
+            if let Some(bystander) = bystander.take() {
+                self.elect_uninformed(bystander).await?;
+            }
+        }
+        // The producers that were left behind still try the source.
+        self.client.sleep(100).await;
+        let side = self.side;
+        self.client.with(|pair| (pair.history.home, pair.history.is_moving) = (side, false));
+        Ok(())
+    }
+
+    /// An undone cut-over leaves no fence.
+    async fn expect_unfenced(&mut self) -> Result<(), Failure> {
+        let is_lifted = |t: &TopicStatus| t.fence == Fence::None || t.phase != Phase::Mirroring;
+        let status = self
+            .wait("the fence to be lifted", |_, status| status.topics.iter().all(is_lifted))
+            .await?;
+        // A repeated command may have begun another one.
+        let is_running = status.topics.iter().all(|topic| topic.phase == Phase::Mirroring);
+        if is_running && admin::is_fenced(&mut self.client, self.side.other()).await {
+            let status = self.look("the fence to stay lifted").await?;
+            if status.topics.iter().all(|t| t.phase == Phase::Mirroring && t.fence == Fence::None) {
+                return Err(failure("the source is still fenced after an undone cut-over".into()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Restarts a node of the source, so that it leads nothing, and keeps the metadata from it.
+    /// Returns the node that is neither that one nor the controller.
+    async fn hide_metadata(&mut self) -> Option<u32> {
+        let side = self.side.other();
+        let controller = self
+            .client
+            .with(|pair| pair.world(side).filter(|world| world.nodes.len() == 3)?.controller())?;
+        let (uninformed, bystander) = ((controller + 1) % 3, (controller + 2) % 3);
+        self.client.with(|pair| {
+            pair.world(side).map(|world| (world.kill(uninformed), world.boot(uninformed)))
+        });
+        self.client.sleep(1500).await;
+        self.client.with(|pair| {
+            pair.world(side).map(|world| world.stall_records(Some((controller, uninformed))))
+        });
+        Some(bystander)
+    }
+
+    /// Kills a leader of the source once the cut-over is done, or has had its time.
+    async fn elect_uninformed(&mut self, bystander: u32) -> Result<(), Failure> {
+        let (side, until) = (self.side.other(), self.client.pair().now + 2500 * MS);
+        self.wait("a cut-over", |client, status| {
+            client.pair().now > until || status.topics.iter().all(|t| !t.phase.is_stopping())
+        })
+        .await?;
+        self.client.with(|pair| pair.world(side).map(|world| world.kill(bystander)));
+        self.client.sleep(1200).await;
+        self.client.with(|pair| {
+            pair.world(side).map(|world| (world.stall_records(None), world.boot(bystander)))
+        });
+        Ok(())
+    }
+
+    async fn force(&mut self) -> Result<(), Failure> {
+        let is_whole =
+            |status: &MirrorStatus| status.topics.iter().map(|t| t.partitions).sum::<u32>() == 7;
+        self.wait("all copies to exist", |_, status| {
+            is_whole(status) && status.topics.iter().all(|t| t.failures.is_empty())
+        })
+        .await?;
+        self.client.with(|pair| (pair.calls.is_source_lost, pair.history.is_moving) = (true, true));
+        let status = loop {
+            let status = self.look("a forced cut-over").await?;
+            if status.topics.iter().all(|topic| topic.phase == Phase::Stopped) {
+                break status;
+            }
+            self.begin_stop(true, 0).await;
+        };
+        self.client.with(|pair| {
+            for place in PLACES {
+                let topic = status.topics.iter().find(|topic| topic.topic == place.0);
+                pair.history
+                    .forced
+                    .extend(topic.map(|topic| (place, topic.finals[place.1 as usize])));
+            }
+            (pair.history.home, pair.history.is_moving) = (Side::New, false);
+        });
+        Ok(())
+    }
+
+    async fn reverse(&mut self) -> Result<(), Failure> {
+        let status = self.wait("the final offsets", |_, status| status.has_final_offsets).await?;
+        self.run(MirrorCommand::Release { name: NAME.into(), patterns: Vec::new() }).await?;
+        self.side = Side::Old;
+        self.create().await?;
+        self.wait("the way back", |_, status| status.cluster_id.is_some()).await?;
+        let ends = |topic: &TopicStatus| {
+            let mut ends = TopicEnds::default();
+            (ends.topic, ends.id) = (topic.topic.clone(), topic.id);
+            ends.ends = topic.finals.iter().map(|state| state.end).collect();
+            ends
+        };
+        self.run(MirrorCommand::Adopt {
+            name: NAME.into(),
+            topics: status.topics.iter().map(ends).collect(),
+        })
+        .await?;
+        self.client.sleep(600).await;
+        self.stop().await
+    }
+
+    /// Compares the clusters until they agree. An idle mirror must then cost little.
+    async fn audit(&mut self) -> Result<(), Failure> {
+        let is_standby = self.story.ending == Ending::None;
+        while is_standby && workload::delete_records(&mut self.client, 3).await.is_err() {
+            self.client.sleep(POLL_MS).await;
+        }
+        self.client.pair().calls.is_source_lost = false;
+        let until = self.client.with(|pair| pair.after_ms(15 * pair.interval_ms()));
+        loop {
+            let status = self.look("the audit").await?;
+            if let Some(topic) = status.topics.iter().find(|topic| topic.strays > 0) {
+                return Err(Failure::new(
+                    "acked_durability",
+                    format!("{} has stray records", topic.topic),
+                ));
+            }
+            let is_settled =
+                |t: &TopicStatus| t.failures.is_empty() && t.lag_ms == Some(0) && t.behind == 0;
+            let audited = match is_standby && !status.topics.iter().all(is_settled) {
+                true => Err(failure(self.client.pair().awaited.clone())),
+                false => audit::compare(&mut self.client, self.story.ending).await,
+            };
+            match audited {
+                Ok(()) => break,
+                Err(failure) if self.client.pair().now > until => return Err(failure),
+                Err(_) => self.client.sleep(400).await,
+            }
+        }
+        let (since, before) = self.client.with(|pair| (pair.now, pair.history.mirror_requests));
+        self.client.sleep(300).await;
+        self.client.with(|pair| {
+            // Nine links poll ten times in an interval, and a few rounds of ten requests may fall in.
+            let allowed = 100 + 200 * (pair.now - since) / (pair.interval_ms() * MS);
+            match pair.history.mirror_requests - before {
+                count if count > allowed => Err(Failure::new(
+                    "costs_bounded",
+                    format!("an idle mirror has sent {count} requests, but {allowed} are allowed"),
+                )),
+                _ => Ok(()),
+            }
+        })
+    }
+}

@@ -1,0 +1,158 @@
+//! The operator's requests.
+
+use crate::mirroring::client::{Client, Server, checked};
+use crate::mirroring::history::{PLAIN, TABLE};
+use crate::mirroring::{Side, kafka};
+use bytes::Bytes;
+use sordini_core::base::mirror::{CREDENTIALS_TAG, MirrorCommand, MirrorOverview, MirrorReply};
+use sordini_core::base::mirror::{MirrorStatus, from_tags, to_tags};
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::create_partitions::{
+    CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
+};
+use sordini_wire::message::create_topics::{
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
+};
+use sordini_wire::message::delete_topics::{
+    DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
+};
+use sordini_wire::message::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
+use sordini_wire::message::incremental_alter_configs as alter;
+use sordini_wire::message::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
+use sordini_wire::primitive::{Str, Uuid};
+
+const TIMEOUT_MS: i32 = 1000;
+const TIERED: [(&str, &str); 2] =
+    [("remote.storage.enable", "true"), ("local.retention.bytes", "1")];
+
+/// The reply or the refusal; none if the outcome is unknown.
+pub(super) async fn command(
+    client: &mut Client<'_, '_>,
+    side: Side,
+    command: &MirrorCommand,
+    password: Option<&'static [u8]>,
+) -> Option<Result<MirrorReply, String>> {
+    let mut unknown_tags = to_tags(command);
+    password
+        .into_iter()
+        .for_each(|password| unknown_tags.insert(CREDENTIALS_TAG, Bytes::from_static(password)));
+    let request =
+        UpdateFeaturesRequest { timeout_ms: TIMEOUT_MS, unknown_tags, ..Default::default() };
+    let read = |response: UpdateFeaturesResponse| match ErrorCode(response.error_code) {
+        ErrorCode::NONE => {
+            Ok(Ok(from_tags(&response.unknown_tags).expect("a command has a reply")))
+        }
+        ErrorCode::INVALID_REQUEST => {
+            Ok(Err(response.error_message.as_deref().unwrap_or_default().to_owned()))
+        }
+        code => Err(code.0),
+    };
+    let reply = client.call((side, Server::Any), 1, &request, read).await.ok()?;
+    // A node that has just started may not know the cluster's level yet.
+    Some(reply)
+        .filter(|reply| !reply.as_ref().is_err_and(|why| why.contains("needs feature level")))
+}
+
+async fn overview(client: &mut Client<'_, '_>, side: Side) -> Option<MirrorOverview> {
+    let request = DescribeQuorumRequest { unknown_tags: to_tags(&()), ..Default::default() };
+    let read = |response: DescribeQuorumResponse| {
+        checked(response.error_code, from_tags(&response.unknown_tags))
+    };
+    client.call((side, Server::Any), 2, &request, read).await.ok()?
+}
+
+pub(super) async fn describe(client: &mut Client<'_, '_>, side: Side) -> Option<MirrorStatus> {
+    overview(client, side).await?.mirrors.pop()
+}
+
+/// Whether a topic of this cluster is known to be fenced. Kafka's brokers may lag behind this.
+pub(super) async fn is_fenced(client: &mut Client<'_, '_>, side: Side) -> bool {
+    match client.with(|pair| pair.world(side).is_none().then(|| pair.kafka.is_fenced(pair.now))) {
+        Some(is_fenced) => is_fenced,
+        None => overview(client, side).await.is_some_and(|overview| !overview.fenced.is_empty()),
+    }
+}
+
+fn is_tiered(client: &Client<'_, '_>) -> bool {
+    client.pair().new.scenario.broker.remote.is_enabled
+}
+
+/// Creates a topic at the source.
+pub(super) async fn create_topic(client: &mut Client<'_, '_>, name: &'static str, partitions: i32) {
+    let mut configs = vec![("retention.ms", "-1"), ("internal.segment.bytes", "1024")];
+    if name == TABLE.0 {
+        configs
+            .extend([("cleanup.policy", "compact"), ("delete.retention.ms", kafka::TOMBSTONES_MS)]);
+        configs.push(("min.cleanable.dirty.ratio", "0.01"));
+    }
+    configs.extend(TIERED.into_iter().filter(|_| name == PLAIN && is_tiered(client)));
+    let config = |(name, value): (&str, &str)| CreatableTopicConfig {
+        name: name.into(),
+        value: Some(value.into()),
+        ..Default::default()
+    };
+    let configs = configs.into_iter().map(config).collect();
+    let topics = vec![CreatableTopic {
+        name: Str::of(name),
+        num_partitions: partitions,
+        replication_factor: -1,
+        configs,
+        ..Default::default()
+    }];
+    let request = CreateTopicsRequest { topics, timeout_ms: TIMEOUT_MS, ..Default::default() };
+    let read = |response: CreateTopicsResponse| checked(response.topics[0].error_code, ());
+    while let Err(code) = client.call((Side::Old, Server::Any), 7, &request, read).await
+        && code != ErrorCode::TOPIC_ALREADY_EXISTS
+    {
+        client.pair().awaited = format!("the creation of {name}: {code:?}");
+        client.sleep(50).await;
+    }
+}
+
+/// Adds partitions at the source.
+pub(super) async fn grow_topic(client: &mut Client<'_, '_>, name: &'static str, count: i32) {
+    let topics = vec![CreatePartitionsTopic {
+        name: Str::of(name),
+        count,
+        assignments: None,
+        ..Default::default()
+    }];
+    let request = CreatePartitionsRequest { topics, timeout_ms: TIMEOUT_MS, ..Default::default() };
+    let read = |response: CreatePartitionsResponse| checked(response.results[0].error_code, ());
+    while let Err(code) = client.call((Side::Old, Server::Any), 3, &request, read).await
+        && code != ErrorCode::INVALID_PARTITIONS
+    {
+        client.pair().awaited = format!("the growth of {name}: {code:?}");
+        client.sleep(50).await;
+    }
+}
+
+pub(super) async fn delete_topic(client: &mut Client<'_, '_>, side: Side, id: [u8; 16]) {
+    let topics = vec![DeleteTopicState { name: None, topic_id: Uuid(id), ..Default::default() }];
+    let request = DeleteTopicsRequest { topics, timeout_ms: TIMEOUT_MS, ..Default::default() };
+    let deleted = client
+        .call((side, Server::Any), 6, &request, |r: DeleteTopicsResponse| {
+            checked(r.responses[0].error_code, ())
+        })
+        .await;
+    client.pair().tell(|| format!("operator: deletes a failed copy: {deleted:?}"));
+}
+
+/// Tiers the copy of [`PLAIN`], if the scenario has a store. False if that is to be tried again.
+pub(super) async fn tier(client: &mut Client<'_, '_>, side: Side) -> bool {
+    let config = |(name, value): (&str, &str)| alter::AlterableConfig {
+        name: name.into(),
+        value: Some(value.into()),
+        ..Default::default()
+    };
+    let resource = alter::AlterConfigsResource {
+        resource_type: 2,
+        resource_name: Str::of(PLAIN),
+        configs: TIERED.map(config).into(),
+        ..Default::default()
+    };
+    let request =
+        alter::IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
+    let read = |r: alter::IncrementalAlterConfigsResponse| checked(r.responses[0].error_code, ());
+    !is_tiered(client) || client.call((side, Server::Any), 1, &request, read).await.is_ok()
+}

@@ -1,0 +1,144 @@
+//! Runs with two clusters: the table `[mirror]` of a scenario, and the swarm's draw of them.
+//!
+//! Both clusters have the scenario's nodes, settings and faults, each with its own seed.
+
+use super::draw::{failovers, faults, limits, pace, replication, storage, write_fault};
+use super::shape::Shape;
+use super::{BadInput, Params};
+use crate::chance::{Chance, Entity, Purpose};
+use std::fmt::Write;
+
+/// One seed in so many gets such a run.
+const ONE_IN: u64 = 16;
+/// Seeds with this bit always do.
+const ALWAYS_MIRRORED: u64 = 1 << 58;
+
+/// How the operator ends a mirror.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Ending {
+    /// Never: it is a standby.
+    None,
+    /// With a cut-over.
+    Stop,
+    /// With a cut-over, and another one back.
+    Reverse,
+    /// With a forced cut-over, after the source was lost.
+    Force,
+}
+
+/// The source of a mirror, and what happens to it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Mirroring {
+    /// Whether the source is a scripted Kafka, and not a second Sordini.
+    pub is_kafka: bool,
+    /// See [`Ending`].
+    pub ending: Ending,
+    /// How often that Kafka loses the tail of a partition.
+    pub losses: u64,
+    /// How often the link between the clusters fails.
+    pub outages: u64,
+    /// Whether fetches stall just before the cut-over.
+    pub stalls_fetches: bool,
+    /// Whether a node of the source gets no metadata during the cut-over, and is then elected.
+    pub hides_fence: bool,
+}
+
+impl Mirroring {
+    /// The port of node 0. Mirrors tell nodes by their addresses.
+    pub const FIRST_PORT: u16 = 9000;
+
+    pub(super) fn read(root: &Params<'_>, is_alone: bool) -> Result<Option<Mirroring>, BadInput> {
+        let Some(table) = root.table("mirror")? else { return Ok(None) };
+        let endings = [Ending::None, Ending::Stop, Ending::Reverse, Ending::Force];
+        let mirroring = Mirroring {
+            is_kafka: table.choice("source", &["sordini", "kafka"])? == Some(1),
+            ending: endings
+                [table.choice("ending", &["none", "stop", "reverse", "force"])?.unwrap_or(1)],
+            losses: table.number("losses", 0..100)?.unwrap_or(0),
+            outages: table.number("outages", 0..100)?.unwrap_or(0),
+            stalls_fetches: table.flag("stalls_fetches")?.unwrap_or(false),
+            hides_fence: table.flag("hides_fence")?.unwrap_or(false),
+        };
+        let Mirroring { is_kafka, ending, losses, hides_fence, .. } = mirroring;
+        if !is_alone {
+            return Err(table.bad("a mirror brings its own clients: remove the loads and the tool"));
+        } else if is_kafka && (ending == Ending::Reverse || hides_fence) {
+            return Err(table.bad("reverse and hides_fence need source = \"sordini\""));
+        } else if !is_kafka && losses > 0 {
+            return Err(table.bad_at("losses", "losses needs source = \"kafka\""));
+        }
+        table.finish()?;
+        Ok(Some(mirroring))
+    }
+}
+
+/// The scenario of a seed that gets such a run.
+pub(super) fn draw(seed: u64) -> Option<String> {
+    let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX - 2), Purpose::Scenario);
+    let is_drawn = chance.odds(1, ONE_IN) && seed & super::tiering::ALWAYS_TIERED == 0;
+    if !is_drawn && seed & ALWAYS_MIRRORED == 0 {
+        return None;
+    }
+    let nodes = if seed < super::FIRST_CLUSTER && chance.odds(1, 4) { 1 } else { 3 };
+    let shape = &Shape {
+        nodes,
+        founders: nodes,
+        replicas: nodes,
+        span_s: *chance.pick(&[3, 4, 5]),
+        is_small: true,
+        // A single node's damage cannot be repaired.
+        is_destructive: nodes > 1 && chance.odds(1, 6),
+        has_last_epochs: false,
+    };
+    let mut out = format!("title = \"swarm seed {seed}\"\nspan = \"{}s\"\n", shape.span_s);
+    if shape.is_cluster() {
+        out += "cluster = true\nnodes = 3\n";
+    }
+    story(chance, &mut out, shape);
+    storage(chance, &mut out, shape);
+    let is_tiered = chance.odds(1, 4);
+    let _ = writeln!(
+        out,
+        "[broker]\n\"offsets.topic.num.partitions\" = {}\n\"log.cleaner.backoff.ms\" = 200\n\
+         \"log.retention.check.interval.ms\" = 200\n\"remote.log.storage.system.enable\" = {is_tiered}",
+        chance.pick(&[1, 3])
+    );
+    if chance.odds(1, 6) {
+        out += "\"max.incremental.fetch.session.cache.slots\" = 1\n";
+    }
+    replication(chance, &mut out, shape);
+    pace(chance, &mut out);
+    limits(chance, &mut out, shape);
+    out += "mirror_interval_ms = 1000\n";
+    if is_tiered {
+        out += "chunk_bytes_max = 2000\nchunk_block_bytes = 500\nstore_timeout_ms = 1000\n";
+    }
+    if chance.odds(1, 4) {
+        let _ = writeln!(out, "first_offset = {}", (1_u64 << chance.pick(&[15, 32])) - 20);
+    }
+    faults(chance, &mut out, shape);
+    if shape.is_cluster() && chance.odds(1, 2) {
+        failovers(chance, &mut out, shape);
+    }
+    if is_tiered && chance.odds(1, 2) {
+        write_fault(&mut out, "store_fails", 2, (0, shape.span_s), "100ms..1s", "");
+    }
+    Some(out)
+}
+
+fn story(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    let is_kafka = chance.odds(1, 2);
+    let ending = *chance.pick(match is_kafka {
+        true => &["none", "none", "stop", "stop", "force"],
+        false => &["none", "stop", "stop", "reverse", "force"],
+    });
+    let source = if is_kafka { "kafka" } else { "sordini" };
+    let _ = writeln!(out, "[mirror]\nsource = \"{source}\"\nending = \"{ending}\"");
+    let _ = writeln!(out, "outages = {}\nstalls_fetches = {}", chance.below(4), chance.odds(1, 2));
+    match is_kafka {
+        true => _ = writeln!(out, "losses = {}", chance.below(3)),
+        false => _ = writeln!(out, "hides_fence = {}", shape.is_cluster() && chance.odds(1, 2)),
+    }
+}
