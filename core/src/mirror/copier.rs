@@ -332,6 +332,9 @@ impl Copier {
     pub fn on_fetched(&mut self, env: &mut Env<'_, '_>, sent: Mono, source: (u64, u64)) {
         let Some(end) = self.partition(env).map(|partition| partition.end().0) else { return };
         let high_watermark = source.1;
+        if self.retry_at <= env.now() {
+            self.problem.clear();
+        }
         match &mut self.check {
             Check::Comparing { tail, probes } if *probes || high_watermark <= tail.from => {
                 *probes = !*probes;
@@ -343,7 +346,6 @@ impl Copier {
         }
         self.source = Some(source);
         self.suspicion.take_if(|(cause, _)| *cause != Cause::Unreadable);
-        self.problem.clear();
         self.marks.retain(|(mark, _)| *mark < high_watermark);
         if self.marks.len() >= MARKS_MAX {
             self.marks = self.marks.iter().copied().step_by(2).collect();

@@ -12,6 +12,8 @@ use sordini_log::{LogId, Mono};
 
 /// The most records in a response, in bytes.
 const RESPONSE_BYTES_MAX: u64 = 8 << 20;
+/// The memory budget lowers that no further, or round trips would bound the rate.
+const RESPONSE_BYTES_MIN: u64 = 64 << 10;
 /// So many copiers read their last records at a time.
 const READERS_MAX: usize = 16;
 
@@ -85,7 +87,8 @@ impl Fetcher {
         self.shared.rate = source.mirror.throttle_bytes.div_ceil(sharers);
         // Each link holds a response, and up to two more wait for their commit.
         let links = (self.links.len() * env.replicas.metadata.mirrors().mirrors.len()).max(1);
-        let bytes = (env.local.limits.intake_bytes_max / 2 / links as u64).min(RESPONSE_BYTES_MAX);
+        let bytes = env.local.limits.intake_bytes_max / 2 / links as u64;
+        let bytes = bytes.clamp(RESPONSE_BYTES_MIN, RESPONSE_BYTES_MAX);
         let throttled = Some(self.shared.rate / 4).filter(|_| self.shared.rate > 0);
         self.shared.response_bytes_max = bytes.min(throttled.unwrap_or(bytes)).max(1);
     }

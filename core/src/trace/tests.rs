@@ -123,6 +123,7 @@ fn effects() -> Outbox {
     let body = Body { parts: [Part::Memory(Bytes::from_static(b"head")), file].into() };
     Outbox {
         store: Vec::new(),
+        source: Vec::new(),
         disk: vec![
             op(OpKind::Write { file: FileName::Journal(3), at: 4096, data: blocks, sync: true }),
             op(OpKind::Write { file: segment(), at: 1, data: slices, sync: false }),

@@ -10,10 +10,9 @@ use crate::base::mirror::{Fence, Note, Phase};
 use crate::metadata::mirrors::MirrorChange;
 use crate::metadata::{Metadata, MetadataRecord};
 use crate::mirror::Env;
-use crate::mirror::port::{Source, error_text};
+use crate::mirror::port::Source;
 use crate::quota::{Amount, Entity, Limit, Name};
 use sordini_btree::{BTreeMap, BTreeSet};
-use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_acls::{
     AclDescription, DescribeAclsResource, DescribeAclsResponse,
 };
@@ -117,14 +116,8 @@ pub(super) fn follow_acls(
     notes: &mut Vec<Note>,
 ) {
     let (metadata, name) = (env.controller.proposed(), &source.name);
-    if source.mirror.without.acls
-        || !is_copying(metadata, name)
-        || response.error_code == ErrorCode::SECURITY_DISABLED.0
-    {
+    if source.mirror.without.acls || !is_copying(metadata, name) {
         return;
-    }
-    if response.error_code != 0 {
-        return notes.push(unreadable("acl", response.error_code, "Describe"));
     }
     let (wanted, is_late) =
         (wanted_acls(metadata, response, notes), has_cut_over(metadata, source));
@@ -158,19 +151,6 @@ pub(super) fn follow_acls(
         }
     }
     put_each(env, records);
-}
-
-fn unreadable(kind: &str, code: i16, operation: &str) -> Note {
-    Note::new(
-        kind,
-        "",
-        match ErrorCode(code) {
-            ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
-                format!("the mirror's principal needs {operation} on the source's cluster")
-            }
-            _ => format!("they cannot be read: {}", error_text(code)),
-        },
-    )
 }
 
 fn entity(entry: &EntryData) -> Option<Entity> {
@@ -222,11 +202,8 @@ pub(super) fn follow_quotas(
     notes: &mut Vec<Note>,
 ) {
     let (metadata, name) = (env.controller.proposed(), &source.name);
-    if source.mirror.without.quotas || !is_copying(metadata, name) {
+    if !is_copying(metadata, name) {
         return;
-    }
-    if response.error_code != 0 {
-        return notes.push(unreadable("quota", response.error_code, "DescribeConfigs"));
     }
     let (wanted, is_late) = (wanted_quotas(response, notes), has_cut_over(metadata, source));
     let own = metadata.mirrors().quotas.iter().filter(|((mirror, ..), _)| mirror == name);
@@ -263,13 +240,9 @@ pub(super) fn follow_quotas(
 /// No broker reveals SCRAM credentials.
 pub(super) fn note_users(
     env: &Env<'_, '_>,
-    source: &Source,
     response: &DescribeUserScramCredentialsResponse,
     notes: &mut Vec<Note>,
 ) {
-    if response.error_code != 0 && !source.mirror.without.acls {
-        notes.push(unreadable("user", response.error_code, "Describe"));
-    }
     let users = env.replicas.metadata.users();
     for result in response.results.iter().filter(|one| !users.contains_key(&*one.user)) {
         let why = "a SCRAM password cannot be copied: set it here with `sordini user`";

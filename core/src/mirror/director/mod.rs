@@ -4,6 +4,7 @@
 //! request. Its own state ends with its epoch.
 
 mod access;
+mod access_survey;
 mod commands;
 mod cutover;
 mod entries;

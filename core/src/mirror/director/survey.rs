@@ -1,23 +1,18 @@
 //! The periodic look at a source: its topics and their configs, its ACLs, quotas and users.
 
-use super::access::{self, ANY_CODE, DENY, EVERYONE, LITERAL};
+use super::access_survey::AccessSurvey;
 use super::entries::change_mirror;
 use super::topics::{self, Wanted};
-use crate::acl::{ANY, Kind, Operation};
 use crate::base::mirror::{Fence, Note};
 use crate::metadata::{FeatureLevel, ResourceKind};
 use crate::mirror::Env;
-use crate::mirror::port::{Lane, Line, Port, Source, error_text};
+use crate::mirror::port::{Lane, Line, Port, Source};
 use crate::mirror::view::{Locator, View};
 use sordini_btree::BTreeSet;
 use sordini_log::Mono;
-use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use sordini_wire::message::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
-use sordini_wire::message::describe_client_quotas::DescribeClientQuotasRequest;
 use sordini_wire::message::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use sordini_wire::message::describe_user_scram_credentials::DescribeUserScramCredentialsRequest;
 use sordini_wire::primitive::Str;
 
 /// The most topics whose configs one survey reads.
@@ -32,9 +27,7 @@ enum Step {
     Topics,
     Versions(View),
     Configs(Vec<Wanted>),
-    Acls,
-    Quotas,
-    Users,
+    Access,
 }
 
 /// See the module.
@@ -51,7 +44,9 @@ pub(super) struct Survey {
     pub completed: Option<Mono>,
     pub problem: String,
     pub is_sordini: bool,
-    acls: Option<DescribeAclsResponse>,
+    access: AccessSurvey,
+    /// When the last complete one ended.
+    ended: Mono,
     /// The last topic whose configs were read, while others wait for their turn.
     cursor: String,
     /// Whether the current one has left topics to be created.
@@ -65,15 +60,20 @@ impl Survey {
     pub fn restart(&mut self, port: &mut Port) {
         self.line.abandon(port);
         self.locator.abandon(port);
+        self.access.abandon(port);
         *self = Survey { is_wanted: true, is_sordini: self.is_sordini, ..Survey::default() };
     }
 
     /// Whether it is recent enough for a cut-over. If not, the next one is due.
     pub fn want_fresh(&mut self, env: &Env<'_, '_>) -> bool {
+        let knows_fence = self.is_sordini || self.access.has_asked_for_acls();
         // A slow source's survey is as recent as can be if it has just ended.
-        let ended = self.completed.map(|_| self.line.sent).filter(|_| self.problem.is_empty());
-        let is_fresh =
-            ended.is_some_and(|at| env.now().ms_since(at) <= env.interval_ms(2)) && !self.has_more;
+        let is_fresh = self.completed.is_some()
+            && env.now().ms_since(self.ended) <= env.interval_ms(2)
+            && self.problem.is_empty()
+            && !self.has_more
+            && knows_fence;
+        self.access.is_fence_wanted = !is_fresh;
         if !is_fresh && matches!(self.step, Step::Idle) {
             (self.is_wanted, self.due) = (true, Mono::default());
         }
@@ -81,42 +81,12 @@ impl Survey {
     }
 
     pub fn notes(&self) -> impl Iterator<Item = &Note> {
-        self.notes[0].union(&self.notes[1])
+        self.notes[0].union(&self.notes[1]).chain(self.access.notes())
     }
 
     /// How a topic can be fenced.
     pub fn fence_for(&self, topic: &str) -> Result<Fence, String> {
-        let Some(acls) = self.acls.as_ref().filter(|_| !self.is_sordini) else {
-            return Ok(Fence::ReadOnly);
-        };
-        match ErrorCode(acls.error_code) {
-            ErrorCode::NONE => {}
-            ErrorCode::SECURITY_DISABLED => return Ok(Fence::Manual),
-            code => {
-                return Err(format!(
-                    "the source's ACLs cannot be read: {}. To fence it, the mirror's principal \
-                     needs Alter on its cluster",
-                    error_text(code.0)
-                ));
-            }
-        }
-        let mut fence = Fence::FirstAcl;
-        for resource in acls.resources.iter().filter(|one| one.resource_type == Kind::Topic as i8) {
-            let (name, is_literal) = (&*resource.resource_name, resource.pattern_type == LITERAL);
-            if is_literal && name == topic {
-                let mut all = resource.acls.iter();
-                let write = (EVERYONE, ANY, Operation::Write as i8, DENY);
-                if all.any(|acl| {
-                    (&*acl.principal, &*acl.host, acl.operation, acl.permission_type) == write
-                }) {
-                    return Ok(Fence::Existing);
-                }
-            }
-            if if is_literal { name == topic || name == ANY } else { topic.starts_with(name) } {
-                fence = Fence::Acl;
-            }
-        }
-        Ok(fence)
+        if self.is_sordini { Ok(Fence::ReadOnly) } else { self.access.fence_for(topic) }
     }
 
     pub fn advance(&mut self, env: &mut Env<'_, '_>, source: &Source) {
@@ -136,24 +106,11 @@ impl Survey {
                     |(wanted, reply)| {
                         self.has_more =
                             topics::follow(env, source, wanted, &reply?, &mut notes, self.has_more);
-                        Ok(self.ask_for_acls(env, source))
+                        Ok(self.ask_for_access(env, source))
                     },
                 )
             }
-            Step::Acls => self.line.poll_one(env).map(|reply| {
-                access::follow_acls(env, source, self.acls.insert(reply?), &mut notes);
-                Ok(self.ask(env, source, &DescribeClientQuotasRequest::default(), Step::Quotas))
-            }),
-            Step::Quotas => self.line.poll_one(env).map(|reply| {
-                access::follow_quotas(env, source, &reply?, &mut notes);
-                let request =
-                    DescribeUserScramCredentialsRequest { users: None, ..Default::default() };
-                Ok(self.ask(env, source, &request, Step::Users))
-            }),
-            Step::Users => self.line.poll_one(env).map(|reply| {
-                access::note_users(env, source, &reply?, &mut notes);
-                Ok(Step::Idle)
-            }),
+            Step::Access => (!self.access.advance(env, source)).then_some(Ok(Step::Idle)),
         };
         notes.truncate(NOTES_MAX.saturating_sub(self.notes[1].len()));
         self.notes[1].extend(notes);
@@ -173,7 +130,7 @@ impl Survey {
     }
 
     fn complete(&mut self, env: &mut Env<'_, '_>) {
-        (self.completed, self.step) = (Some(self.began), Step::Idle);
+        (self.completed, self.ended, self.step) = (Some(self.began), env.now(), Step::Idle);
         self.problem.clear();
         self.due = env.after_interval(if self.has_more { 50 } else { 1 });
         if self.cursor.is_empty() {
@@ -236,7 +193,7 @@ impl Survey {
             rest.get(TOPICS_MAX).map_or(String::new(), |_| rest[TOPICS_MAX - 1].name.clone());
         wanted.extend(rest.into_iter().take(TOPICS_MAX));
         if wanted.is_empty() {
-            return Ok(self.ask_for_acls(env, source));
+            return Ok(self.ask_for_access(env, source));
         }
         let resource = |one: &Wanted| DescribeConfigsResource {
             resource_type: ResourceKind::Topic.code(),
@@ -249,17 +206,8 @@ impl Survey {
         Ok(self.ask(env, source, &request, Step::Configs(wanted)))
     }
 
-    fn ask_for_acls(&mut self, env: &mut Env<'_, '_>, source: &Source) -> Step {
-        let request = DescribeAclsRequest {
-            resource_type_filter: ANY_CODE,
-            resource_name_filter: None,
-            pattern_type_filter: ANY_CODE,
-            principal_filter: None,
-            host_filter: None,
-            operation: ANY_CODE,
-            permission_type: ANY_CODE,
-            ..Default::default()
-        };
-        self.ask(env, source, &request, Step::Acls)
+    fn ask_for_access(&mut self, env: &mut Env<'_, '_>, source: &Source) -> Step {
+        let address = self.locator.address(source);
+        if self.access.begin(env, source, address) { Step::Access } else { Step::Idle }
     }
 }
