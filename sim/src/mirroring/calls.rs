@@ -293,6 +293,10 @@ impl Pair<'_> {
 
     fn on_source_op(&mut self, side: Side, process: Process, op: SourceOp) {
         let world = self.world(side).expect("it has a mirror");
+        // A fault may have ended the process in that very turn.
+        if !world.is_running(process) {
+            return;
+        }
         let directory = world.nodes[process.0 as usize].shard.node().directory_id();
         let result = match op.request {
             SourceRequest::Load => {

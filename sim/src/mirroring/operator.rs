@@ -38,7 +38,7 @@ pub(super) async fn operate(client: Client<'_, '_>) -> Result<(), Failure> {
     // The source has some history.
     operator.client.sleep(300).await;
     operator.create().await?;
-    operator.run(MirrorCommand::Start { name: NAME.into(), patterns: vec!["m-.*".into()] }).await?;
+    operator.start().await?;
     let stop_at = span / 2 + operator.client.below(span / 2);
     operator.follow(stop_at).await?;
     let ending = operator.story.ending;
@@ -88,12 +88,17 @@ impl Operator<'_, '_> {
 
     async fn create(&mut self) -> Result<(), Failure> {
         let (other, throttle_bytes) =
-            (self.side.other(), [0, 0, 100_000][self.client.below(3) as usize]);
+            (self.side.other(), [0, 0, 60_000][self.client.below(3) as usize]);
         let nodes = self.client.pair().nodes(other) as u16;
         let addresses: Vec<_> =
             (0..nodes).map(|n| format!("{}:{}", other.host(), Mirroring::FIRST_PORT + n)).collect();
         let (name, source, without) = (NAME.into(), addresses.join(","), Without::default());
         self.run(MirrorCommand::Create { name, source, throttle_bytes, without }).await.map(drop)
+    }
+
+    async fn start(&mut self) -> Result<(), Failure> {
+        let patterns = vec!["m-.*".into()];
+        self.run(MirrorCommand::Start { name: NAME.into(), patterns }).await.map(drop)
     }
 
     /// The mirror's status, after the remedies that it calls for.
@@ -158,6 +163,8 @@ impl Operator<'_, '_> {
             Cause::Diverged | Cause::Truncated => {
                 place.is_some_and(|place| pair.history.truncated.contains(&place))
             }
+            // Only in the simulator can a new partition start late.
+            Cause::Overtaken if first.at as i64 == pair.kafka.first_offset => first.end == 0,
             Cause::Overtaken => place == Some(TRIMMED) && first.at as i64 <= pair.history.deleted,
             Cause::Tombstones => place == Some(TABLE),
             // A broker of the source may not know a new topic yet. That ends by itself.
@@ -389,6 +396,7 @@ impl Operator<'_, '_> {
             topics: status.topics.iter().map(ends).collect(),
         })
         .await?;
+        self.start().await?;
         self.client.sleep(600).await;
         self.stop().await
     }
@@ -400,7 +408,10 @@ impl Operator<'_, '_> {
             self.client.sleep(POLL_MS).await;
         }
         self.client.pair().calls.is_source_lost = false;
-        let until = self.client.with(|pair| pair.after_ms(15 * pair.interval_ms()));
+        let until = self.client.with(|pair| {
+            let last = pair.new.scenario.span + super::PATIENCE - 5000 * MS;
+            pair.after_ms(15 * pair.interval_ms()).min(last)
+        });
         loop {
             let status = self.look("the audit").await?;
             if let Some(topic) = status.topics.iter().find(|topic| topic.strays > 0) {

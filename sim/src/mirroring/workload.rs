@@ -249,8 +249,7 @@ async fn consume(mut client: Client<'_, '_>, group: &'static str) -> Result<(), 
     let (moves_early, mut has_moved) = (client.below(2) == 0, false);
     while !client.pair().history.is_over {
         client.sleep(100).await;
-        let (home, is_moving, is_lost) = client
-            .with(|pair| (pair.history.home, pair.history.is_moving, pair.calls.is_source_lost));
+        let (home, is_moving) = client.with(|pair| (pair.history.home, pair.history.is_moving));
         let wanted = if is_moving && moves_early { home.other() } else { home };
         // No client asks for its offsets in a topic that it does not see.
         if group == MOVER && side != wanted && client.bound(wanted, CONSUMED, true).await.is_ok() {
@@ -259,6 +258,7 @@ async fn consume(mut client: Client<'_, '_>, group: &'static str) -> Result<(), 
         let Ok(found) = client.committed(side, group, CONSUMED, false).await else { continue };
         let is_excused = client.with(|pair| {
             let history = &pair.history;
+            let is_lost = pair.calls.is_source_lost || !history.forced.is_empty();
             let is_old = has_moved && found < last && (is_lost || history.warned.contains(group));
             is_old || history.has_recopied || history.truncated.contains(&CONSUMED)
         });

@@ -111,6 +111,8 @@ pub(super) fn draw(seed: u64) -> Option<String> {
     replication(chance, &mut out, shape);
     pace(chance, &mut out);
     limits(chance, &mut out, shape);
+    // With one batch in each response, no consumer would keep up with the producers.
+    out = out.replace("fetch_bytes_max = 1\n", "fetch_bytes_max = 1000\n");
     out += "mirror_interval_ms = 1000\n";
     if is_tiered {
         out += "chunk_bytes_max = 2000\nchunk_block_bytes = 500\nstore_timeout_ms = 1000\n";
@@ -125,7 +127,9 @@ pub(super) fn draw(seed: u64) -> Option<String> {
     if is_tiered && chance.odds(1, 2) {
         write_fault(&mut out, "store_fails", 2, (0, shape.span_s), "100ms..1s", "");
     }
-    Some(out)
+    // Mirrors need a feature level from which no node is rolled back.
+    let parts = out.split("[[fault]]").filter(|part| !part.starts_with("\nkind = \"release\""));
+    Some(parts.collect::<Vec<_>>().join("[[fault]]"))
 }
 
 fn story(chance: &mut Chance, out: &mut String, shape: &Shape) {
