@@ -1,0 +1,1 @@
+"""Mirrors of a real Apache Kafka. `mirroring.sh` runs them."""
