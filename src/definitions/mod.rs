@@ -137,7 +137,8 @@ fn read(cluster: &mut Cluster) -> Result<Definitions> {
 }
 
 fn left_out(cluster: &mut Cluster) -> Result<Vec<String>> {
-    let request = DescribeUserScramCredentialsRequest { users: None, ..Default::default() };
+    let request =
+        DescribeUserScramCredentialsRequest { users: Some(Vec::new()), ..Default::default() };
     let users = cluster.call(&request)?;
     check_code(users.error_code, users.error_message.as_deref(), || "list users".into())?;
     let users = Vec::from_iter(users.results.iter().map(|one| one.user.to_string()));

@@ -119,7 +119,8 @@ pub fn password(prompt: &str) -> Result<String> {
 
 fn list(args: &ListArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
-    let request = DescribeUserScramCredentialsRequest { users: None, ..Default::default() };
+    let request =
+        DescribeUserScramCredentialsRequest { users: Some(Vec::new()), ..Default::default() };
     let answer = cluster.call(&request)?;
     check_code(answer.error_code, answer.error_message.as_deref(), || "list users".into())?;
     let mechanisms = |codes: &mut dyn Iterator<Item = i8>| {
@@ -139,7 +140,8 @@ fn list(args: &ListArgs) -> Result<()> {
 
 fn delete(args: &DeleteArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
-    let request = DescribeUserScramCredentialsRequest { users: None, ..Default::default() };
+    let request =
+        DescribeUserScramCredentialsRequest { users: Some(Vec::new()), ..Default::default() };
     let known = cluster.call(&request)?;
     check_code(known.error_code, known.error_message.as_deref(), || "list users".into())?;
     let mut deletions = Vec::new();

@@ -33,7 +33,8 @@ struct Login {
 }
 
 fn describe(cluster: &mut Cluster) -> anyhow::Result<Vec<DescribeUserScramCredentialsResult>> {
-    let request = DescribeUserScramCredentialsRequest { users: None, ..Default::default() };
+    let request =
+        DescribeUserScramCredentialsRequest { users: Some(Vec::new()), ..Default::default() };
     let response = cluster.call(&request)?;
     check_code(response.error_code, response.error_message.as_deref(), || "list users".into())?;
     Ok(response.results)
