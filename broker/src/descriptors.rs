@@ -10,7 +10,7 @@ use sordini_disk::Descriptors;
 use sordini_log::StorageConfig;
 
 /// For standard streams, listeners, the runtime, the lock, a recording, briefly opened directories,
-/// and one extra file per disk thread.
+/// one extra file per disk thread, and the first connections of mirrors.
 const RESERVE: u64 = 64;
 /// The fewest connections with which a broker starts.
 const CONNECTIONS_MIN: u64 = 16;

@@ -354,10 +354,10 @@ impl Server {
         let commits = CommitTimes::default();
         let times = commits.clone();
         disk.time_commits(Box::new(move |write, sync| times.add(write, sync)));
-        let descriptors = sources::descriptors(disk.descriptors().limit);
+        let connections_max = sources::connections_max(disk.descriptors().limit);
         let mut host = DiskHost::new(disk, setup.started, setup.audit.clone());
         let credentials = CredentialStore::Directory(setup.data.clone());
-        host.sources = Some(SourceThreads::new(credentials, descriptors));
+        host.sources = Some(SourceThreads::new(credentials, connections_max));
         let (gate, log) = (setup.gate(on_ready), ClusterLog::new(setup.options.peers.clone()));
         host.refetch = jwks::follow(&setup.config, &setup.waker)?;
         setup.certificates.watch()?;

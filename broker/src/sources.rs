@@ -22,9 +22,14 @@ const IDLE_MAX: Duration = Duration::from_secs(30);
 const CONNECTIONS_MIN: u64 = 16;
 pub(crate) const CONNECTIONS_MAX: u64 = 1024;
 
-/// The share of an open-file limit that is kept for connections to sources.
+/// The number of connections that an open-file limit allows.
+pub(crate) fn connections_max(limit: u64) -> u64 {
+    (limit / 32).clamp(CONNECTIONS_MIN, CONNECTIONS_MAX)
+}
+
+/// The descriptors that are kept for them, beyond the broker's general reserve.
 pub(crate) fn descriptors(limit: u64) -> u64 {
-    (limit / 32).min(CONNECTIONS_MAX)
+    connections_max(limit) - CONNECTIONS_MIN
 }
 
 /// A mirror, a lane and an address.
@@ -53,8 +58,8 @@ pub(crate) struct SourceThreads {
 }
 
 impl SourceThreads {
-    pub fn new(credentials: CredentialStore, descriptors: u64) -> SourceThreads {
-        let connections_max = descriptors.max(CONNECTIONS_MIN) as usize;
+    pub fn new(credentials: CredentialStore, connections_max: u64) -> SourceThreads {
+        let connections_max = connections_max as usize;
         SourceThreads { queues: Queues::default(), connections_max, credentials, storing: None }
     }
 
@@ -66,10 +71,10 @@ impl SourceThreads {
             return queue.ready.notify_one();
         }
         if queues.len() >= self.connections_max {
-            let (open, per_file) = (queues.len(), "a node has one for 32 open files");
+            let open = queues.len();
             return reply.send(SourceResult::Failed(format!(
-                "{open} connections to sources are open, and {per_file}, at most \
-                 {CONNECTIONS_MAX}: raise the open-file limit, or use fewer mirrors"
+                "{open} connections to sources are open, which is a 32nd of the open-file limit \
+                 or at most {CONNECTIONS_MAX}: raise that limit, or use fewer mirrors"
             )));
         }
         let (shared, own) = (self.queues.clone(), route.clone());

@@ -31,7 +31,8 @@ Examples:
 struct SourceArgs {
     /// The mirror's name
     name: String,
-    /// Bootstrap brokers of the source, as this cluster's nodes reach them
+    /// Bootstrap brokers of the source, as this cluster's nodes reach them [default for a new
+    /// mirror: bootstrap.servers of --source-config]
     #[arg(long, value_name = "HOST:PORT")]
     source: Option<Bootstrap>,
     /// Java or librdkafka client properties file with the source's security.protocol, sasl.* and

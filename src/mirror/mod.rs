@@ -3,6 +3,7 @@
 mod create;
 mod describe;
 mod manage;
+mod reverse;
 mod session;
 mod source;
 mod start;
@@ -18,6 +19,7 @@ Examples:
   sordini mirror start old 'orders.*' --wait
   sordini mirror describe old
   sordini mirror stop old 'orders.*'       the cut-over; --force after a disaster
+  sordini mirror reverse old 'orders.*'    the way back
 
 These commands run against the cluster that receives the copies. A pattern is a regular expression
 that matches whole topic names; without one, a command concerns all topics.";
@@ -46,6 +48,9 @@ pub enum MirrorCommands {
     /// Cut over: fence the source, copy its last records, and accept writes here
     #[command(after_help = stop::EXAMPLES)]
     Stop(stop::StopArgs),
+    /// Go back to the old cluster after a cut-over
+    #[command(after_help = reverse::EXAMPLES)]
+    Reverse(reverse::ReverseArgs),
     /// Accept writes again to topics that another cluster has taken over
     #[command(after_help = manage::UNFENCE_EXAMPLES)]
     Unfence(manage::UnfenceArgs),
@@ -64,6 +69,7 @@ pub fn run(command: &MirrorCommands) -> Result<()> {
         MirrorCommands::Resume(args) => manage::resume(args),
         MirrorCommands::Describe(args) => describe::run(args),
         MirrorCommands::Stop(args) => stop::run(args),
+        MirrorCommands::Reverse(args) => reverse::run(args),
         MirrorCommands::Unfence(args) => manage::unfence(args),
         MirrorCommands::Delete(args) => manage::delete(args),
     }
