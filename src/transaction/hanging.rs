@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use sordini_client::admin::describe_topics;
 use sordini_client::time::rfc3339;
 use sordini_client::{Cluster, ErrorCode, Str, TopicPartition, check_code, error_code};
+use sordini_core::base::mirror::COPIED_PRODUCER;
 use sordini_wire::message::describe_producers::{
     DescribeProducersRequest, ProducerState, TopicRequest,
 };
@@ -142,6 +143,8 @@ fn open_in(
                 }
             }
             open.retain(|open| open.producer.current_txn_start_offset >= 0);
+            // The coordinator of a copied transaction is in the mirror's source.
+            open.retain(|open| open.producer.producer_id < COPIED_PRODUCER);
             Ok(open)
         });
         match found {

@@ -13,6 +13,7 @@ use crate::owned::{self, OWNER};
 use crate::resting::empty_log;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
+use sordini_core::base::mirror::COPIED_PRODUCER;
 use sordini_core::limits::Limits;
 use sordini_core::metadata::TopicId;
 use sordini_core::partition::{Saved, marker_of};
@@ -383,7 +384,10 @@ impl<'a> Move<'a> {
         }
         self.release(base)?;
         self.held.extend_from_slice(batch.bytes());
-        self.producer_id = self.producer_id.max(batch.producer_id());
+        // A mirror's producer IDs were never issued here.
+        if batch.producer_id() < COPIED_PRODUCER {
+            self.producer_id = self.producer_id.max(batch.producer_id());
+        }
         self.commits.iter_mut().for_each(|commits| commits.see(batch));
         // Only of a marker the record is looked at.
         let is_marker = batch.attributes().control();

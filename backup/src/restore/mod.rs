@@ -275,6 +275,7 @@ fn source(
         let partitions = names(unfinished);
         source.notes.push(format!("empty, since they were still being created: {partitions}"));
     }
+    source.notes.extend(dropped_mirrors(&metadata));
     let old = metadata.cluster_id().context("the metadata have no cluster ID")?;
     let id = if is_clustered { new_id(host)?.to_string() } else { old.to_owned() };
     if is_clustered {
@@ -285,6 +286,21 @@ fn source(
     }
     source.rest = Some(without_topics(host, &metadata, id, &mut source.notes)?);
     Ok(source)
+}
+
+/// Mirrors and fences belong to the old cluster.
+fn dropped_mirrors(metadata: &Metadata) -> Option<String> {
+    let state = metadata.mirrors();
+    let read_only = names(metadata.topics().filter(|t| !state.is_writable(t.id)).map(|t| &t.name));
+    let mut note = match names(state.mirrors.keys()) {
+        mirrors if !mirrors.is_empty() => format!("mirrors are not restored: {mirrors}"),
+        _ if !read_only.is_empty() => "fences are not restored".into(),
+        _ => return None,
+    };
+    if !read_only.is_empty() {
+        note += &format!(". These topics were read-only, and now take writes: {read_only}");
+    }
+    Some(note)
 }
 
 /// The configs, ACLs, quotas and users, in a cluster of no nodes.
