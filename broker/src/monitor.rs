@@ -72,6 +72,15 @@ impl Monitor {
         &self.audit
     }
 
+    /// The mirror of which a topic is a read-only copy, as far as this node knows. Blocks.
+    pub fn mirror_of(&self, topic: &str) -> anyhow::Result<Option<String>> {
+        let topic = topic.to_owned();
+        self.reports.inspect(move |shard, _| {
+            let (_, entry) = shard.node().metadata().mirror_topic(&topic)?;
+            entry.phase.is_copy().then(|| entry.mirror.clone())
+        })
+    }
+
     /// Calls `hook` on the event loop when the broker is told to shut down. The broker goes on
     /// serving until the hook's argument is dropped, for at most 5 s. The hook must not block.
     pub fn before_shutdown(&self, hook: impl FnOnce(Box<dyn Send>) + Send + 'static) {

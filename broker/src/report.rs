@@ -11,6 +11,7 @@ use crate::stages::{CommitTimes, Sampler};
 use rustix::time::{ClockId, clock_gettime};
 use sordini_core::Shard;
 use sordini_core::base::balance::BalanceStatus;
+use sordini_core::base::mirror::MirrorOverview;
 use sordini_core::base::store_status::StoreStatus;
 use sordini_core::counts::Times;
 use sordini_core::report::{ClientMetricsRow, Place, Row};
@@ -45,6 +46,9 @@ pub struct Report {
     store: StoreStatus,
     /// The balancer's status; only in a whole report of the controller.
     balance: Option<BalanceStatus>,
+    /// Likewise, once there has been a mirror or a fence.
+    mirrors: Option<MirrorOverview>,
+    mirrored_bytes: Vec<(String, u64)>,
     /// Latencies of journal commits since the start.
     pub syncs: Times,
     /// Where the time of Produce requests went.
@@ -104,6 +108,16 @@ impl Report {
     /// The balancer's status, if this node is the controller of a cluster that has one.
     pub fn balance_status(&self) -> Option<&BalanceStatus> {
         self.balance.as_ref()
+    }
+
+    /// The mirrors and fences, if this node is the controller of a cluster that has had any.
+    pub fn mirror_overview(&self) -> Option<&MirrorOverview> {
+        self.mirrors.as_ref()
+    }
+
+    /// The bytes that this process has fetched for each mirror.
+    pub fn mirrored_bytes(&self) -> &[(String, u64)] {
+        &self.mirrored_bytes
     }
 
     /// All rows; the first is the broker.
@@ -333,6 +347,12 @@ impl<M: HasShard> Reporting<M> {
             if pending.whole {
                 report.balance = self.machine.shard().node().balance_status(now);
                 report.store = self.machine.shard().node().store_status(now.mono);
+                let (node, started) = (self.machine.shard().node(), Instant::now());
+                if !node.metadata().mirrors().is_unused() {
+                    report.mirrors = node.mirror_overview(now);
+                    report.mirrored_bytes = node.mirrored_bytes();
+                }
+                report.loop_time += started.elapsed();
             }
             report.loop_busy = clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default();
             report.stages = self.sampler.stages();

@@ -10,7 +10,7 @@ use sordini_broker::Monitor;
 use sordini_broker::audit::Outcome;
 use sordini_broker::users::User;
 pub use sordini_broker::users::{CLUSTER, Kind, Operation};
-use sordini_client::{Cluster, LocalBroker, Security, is_disconnected};
+use sordini_client::{Cluster, Security, is_disconnected};
 use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -157,7 +157,7 @@ impl Caller {
         let mut cluster = match &self.role {
             Role::User(_, user) => user.connect()?,
             Role::Operator | Role::Guest => {
-                Cluster::local(&self.clients.local, self.clients.security.clone())?
+                Cluster::local(&self.clients.monitor.local, self.clients.security.clone())?
             }
         };
         cluster.set_response_timeout(RESPONSE_TIMEOUT)?;
@@ -171,6 +171,11 @@ impl Caller {
         if idle.iter().filter(|other| other.key == client.key).count() < IDLE_MAX {
             idle.push(client);
         }
+    }
+
+    /// The mirror of which a topic is a read-only copy. No ACL is checked. Blocks.
+    pub fn mirror_of(&self, topic: &str) -> Result<Option<String>> {
+        self.clients.monitor.mirror_of(topic)
     }
 
     /// Runs `work` once with a pooled client. Blocks.
@@ -235,7 +240,7 @@ impl std::error::Error for TooManyClients {}
 
 /// The Kafka clients of a server.
 pub struct Clients {
-    local: LocalBroker,
+    monitor: Monitor,
     /// The operator's, for other nodes.
     pub security: Security,
     lacks_security: bool,
@@ -251,8 +256,8 @@ impl Clients {
         if lacks_security {
             tracing::warn!("{LACKS_SECURITY}");
         }
-        let (local, permits) = (monitor.local.clone(), Arc::new(Semaphore::new(max)));
-        Clients { local, security, lacks_security, permits, idle: Mutex::default() }
+        let (monitor, permits) = (monitor.clone(), Arc::new(Semaphore::new(max)));
+        Clients { monitor, security, lacks_security, permits, idle: Mutex::default() }
     }
 
     /// Closes the idle clients that are too old.

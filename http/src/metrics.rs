@@ -7,6 +7,7 @@
 mod balance;
 mod clients;
 mod cluster;
+mod mirrors;
 mod remote;
 mod shares;
 
@@ -162,6 +163,7 @@ pub fn page(
     if let Some(status) = report.balance_status() {
         balance::write(&mut text, status);
     }
+    mirrors::write(&mut text, report);
     faults(&mut text, report, &partitions);
     levels(&mut text, broker);
     guards(&mut text, broker);

@@ -23,6 +23,7 @@ const FILES: &[(&str, &str)] = files![
     "format.js",
     "groups.js",
     "main.js",
+    "mirrors.js",
     "quotas.js",
     "rates.js",
     "reassignments.js",

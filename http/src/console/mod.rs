@@ -7,6 +7,7 @@
 //! | [`partitions`], [`log_dirs`], [`position`], [`listing`], [`mod@format`] | what views share |
 //! | [`cluster`], [`broker`], [`reassignments`], [`rates`] | the views of the cluster |
 //! | [`balance`] | the nodes' load, and the controller's plan |
+//! | [`mirrors`] | the copies of other clusters' topics |
 //! | [`topics`], [`records`], [`groups`], [`transactions`], [`configs`], [`acls`] | the others |
 //! | [`writes`] | creating topics and producing |
 //! | [`admin`] | the changes that need `--http-admin`, and the views of users and quotas |
@@ -24,6 +25,7 @@ mod groups;
 mod listing;
 mod log_dirs;
 mod messages;
+mod mirrors;
 mod partitions;
 mod position;
 mod rates;
@@ -160,6 +162,7 @@ impl Console {
             "group-history" => self.history.of(survey, &request.parameters()?),
             "reassignments" => reassignments::list(survey, &request.parameters()?),
             "balance" => balance::view(survey, &request.parameters()?),
+            "mirrors" => mirrors::view(survey, &request.parameters()?),
             "acls" => acls::list(survey, &request.parameters()?),
             "users" => admin::users::list(survey, &request.parameters()?),
             "quotas" => admin::quotas::list(survey, &request.parameters()?),

@@ -15,11 +15,11 @@ mod topic;
 
 pub use progress::{Patience, Snapshot};
 
-use super::TOO_LARGE;
 use super::operations::Change;
 use super::record::Encoded;
 use super::session::Shared;
 use super::state::State;
+use super::{NOT_PERMITTED, TOO_LARGE};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use anyhow::Result;
@@ -92,6 +92,13 @@ impl Store {
         let (records, done) = decide(&*current(Instant::now() + RETRY_TIMEOUT)?)?;
         if records.is_empty() {
             return Ok(done);
+        }
+        if let Some(mirror) = self.operator.mirror_of(TOPIC)? {
+            let why = format!(
+                "the registry is read-only while {TOPIC} is a copy: change schemas on the source, \
+                 or cut over with `sordini mirror stop {mirror} {TOPIC}`"
+            );
+            return Err(ApiError::new(NOT_PERMITTED, why));
         }
         let _writing = self.write_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let deadline = Instant::now() + RETRY_TIMEOUT;

@@ -7,6 +7,7 @@ use crate::error::ApiError;
 use crate::registry::Session;
 use anyhow::Result;
 use serde_json::value::RawValue;
+use sordini_client::admin::mirror::is_read_only_copy;
 use sordini_client::admin::{ConfigResource, describe_topic};
 use sordini_client::producer::{Courier, Partitioner, Stored, Undelivered};
 use sordini_client::{Cluster, ErrorCode, RETRY_BACKOFF, Record, Topic};
@@ -218,7 +219,11 @@ impl<'a> Writer<'a> {
         let result = |record: &Record<'_>| {
             let index = partition(record);
             let result = match is_sent(&record) {
-                true => results.next().expect("each has a result").map_err(|why| explain(&why)),
+                true => match results.next().expect("each has a result") {
+                    // Its partitions are not offline.
+                    Err(why) if is_read_only_copy(&why.cause) => return Err(explain(&why)),
+                    result => result.map_err(|why| explain(&why)),
+                },
                 false => {
                     let name = self.topic;
                     let why = format!("partition {index} of {name} is offline");

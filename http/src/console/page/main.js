@@ -7,6 +7,7 @@ import { brokerView } from "./broker.js";
 import { clusterView } from "./cluster.js";
 import { el, fill, refill } from "./dom.js";
 import { groupsView } from "./groups.js";
+import { mirrorsView } from "./mirrors.js";
 import { quotasView } from "./quotas.js";
 import { reassignmentsView } from "./reassignments.js";
 import { current } from "./route.js";
@@ -25,6 +26,7 @@ const VIEWS = new Map([
   ["transactions", transactionsView],
   ["reassignments", reassignmentsView],
   ["balancing", balancingView],
+  ["mirrors", mirrorsView],
   ["schemas", schemasView],
   ["acls", aclsView],
   ["users", usersView],
