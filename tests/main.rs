@@ -48,6 +48,7 @@ mod machines;
 mod manual;
 mod members;
 mod metrics;
+mod mirror;
 mod missing_segments;
 mod monitoring;
 mod network_threads;

@@ -1,0 +1,140 @@
+//! `sordini mirror reverse`.
+
+use super::{SMALL, broker, has, pair};
+use crate::broker::Broker;
+use crate::certificates::AUTHORIZER;
+use crate::process::until;
+use crate::shell::{Shell, scratch, text};
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+/// A release without mirrors is reversed to as Kafka is.
+const LIKE_KAFKA: [&str; 4] = ["--set", "feature.level.max=3", "--set", AUTHORIZER];
+
+fn values(records: &[Value]) -> BTreeSet<&str> {
+    records.iter().map(|record| record["value"].as_str().expect("text")).collect()
+}
+
+#[test]
+fn a_topic_moves_there_and_back_twice_with_its_offsets_and_its_group() {
+    let dir = scratch();
+    let (mut from, mut to) = pair(dir.path(), [&[], &[]]);
+    has(&to.refused("mirror reverse old --yes"), &["no stopped topic"]);
+    for round in 1..=3 {
+        from.ok("consume orders --group g --count 2");
+        to.ok("mirror stop old --yes");
+        assert_eq!(to.offset_of("g"), 2 * round);
+        has(&text(&from.run("produce orders", "x\n").stderr), &["taken the topic over"]);
+        to.put("orders", 10 * round..10 * round + 10);
+        has(&to.refused("mirror reverse old"), &["add --yes"]);
+        has(&to.ok("mirror reverse old --yes"), &["it keeps its records"]);
+        from.await_copy(&to, "orders");
+        (from, to) = (to, from);
+    }
+    has(&from.ok("mirror reverse old --yes"), &["it is a copy already"]);
+    assert_eq!(to.records("orders").len(), 40);
+    has(&to.refused("mirror unfence orders"), &["not fenced, but a copy"]);
+}
+
+#[test]
+fn after_a_forced_stop_the_old_clusters_own_records_are_saved_before_it_copies_afresh() {
+    let dir = scratch();
+    let (old, new) = pair(dir.path(), [&[], &[]]);
+    for topic in ["idle", "recreated"] {
+        old.put(topic, 0..3);
+    }
+    new.ok("mirror start old --wait");
+    let (mut cluster, transaction) = old.open_transaction("orders");
+    new.await_open("orders");
+    new.ok("mirror pause old");
+    transaction.commit(&mut cluster).expect("it commits");
+    old.put("orders", 10..14);
+    old.ok("topic delete recreated");
+    old.put("recreated", 50..53);
+    let address = old.broker.addr.to_string();
+    old.broker.kill();
+    has(&new.ok("mirror stop old --force --yes"), &["orders-0", "1, from offset", "may be torn"]);
+    new.put("orders", 20..25);
+
+    let old = Shell { broker: Broker::start_at(&address, &dir.path().join("old"), &SMALL) };
+    // A run that fails after it has saved the records leaves them, and the topic.
+    old.ok("topic create recreated.diverged --config retention.ms=1h");
+    has(&new.refused("mirror reverse old --yes"), &["lacks retention.ms=-1"]);
+    assert_eq!(old.records("recreated").len(), 3);
+    old.ok("topic delete recreated.diverged");
+    new.ok("mirror reverse old --yes");
+    let saved = old.records("orders.diverged");
+    assert_eq!((saved.len(), values(&saved)), (5, ["open", "v10", "v11", "v12", "v13"].into()));
+    assert_eq!(values(&old.records("recreated.diverged")), ["v50", "v51", "v52"].into());
+    assert!(!old.ok("topic list").contains("idle.diverged"));
+    for topic in ["orders", "idle", "recreated"] {
+        old.await_copy(&new, topic);
+    }
+}
+
+#[test]
+fn records_that_an_interrupted_reverse_has_saved_are_not_saved_again() {
+    let dir = scratch();
+    let (old, new) = pair(dir.path(), [&["--set", "delete.topic.enable=false"], &[]]);
+    new.ok("mirror stop old --force --yes");
+    old.put("orders", 10..14);
+    for _ in 0..2 {
+        has(
+            &new.refused("mirror reverse old --yes"),
+            &["cannot delete orders", "again to continue"],
+        );
+        assert_eq!((old.records("orders").len(), old.records("orders.diverged").len()), (14, 4));
+    }
+}
+
+#[test]
+fn a_cluster_that_cannot_mirror_gets_the_new_records_and_offsets_and_loses_its_fence() {
+    // The first passes the fence, and the second must lift it.
+    for access in ["super.users=User:ANONYMOUS", "allow.everyone.if.no.acl.found=true"] {
+        let dir = scratch();
+        let (old, new) = pair(dir.path(), [&[&LIKE_KAFKA[..], &["--set", access]].concat(), &[]]);
+        old.ok("consume orders --group g --count 2");
+        has(&new.ok("mirror stop old --yes"), &["an ACL denies Write"]);
+        has(&old.ok("acl list"), &["orders"]);
+        new.ok("topic alter orders --partitions 3");
+        new.put("orders", 10..30);
+        new.ok("consume orders --group g --count 15");
+        // The first run is stopped halfway.
+        new.fed("produce orders --partition 2", &"x".repeat(2000));
+        old.ok("topic alter orders --set max.message.bytes=70");
+        has(&new.refused("mirror reverse old --yes"), &["MESSAGE_TOO_LARGE", "again to continue"]);
+        old.ok("topic alter orders --set max.message.bytes=1000");
+        has(&new.ok("mirror reverse old --yes"), &["with the same offsets"]);
+        assert_eq!((old.records("orders"), old.offset_of("g")), (new.records("orders"), 17));
+        assert!(!old.ok("acl list").contains("orders"));
+        has(&text(&new.run("produce orders", "x\n").stderr), &["taken the topic over"]);
+
+        // A late repetition harms nothing.
+        old.put("orders", 30..33);
+        old.ok("consume orders --group g --count 3");
+        has(&new.ok("mirror reverse old --yes"), &["copied 0 records"]);
+        assert_eq!((old.records("orders").len(), old.offset_of("g")), (34, 20));
+    }
+}
+
+#[test]
+fn transactions_and_stray_records_are_refused_before_anything_is_changed() {
+    let dir = scratch();
+    let (old, new) = (broker(dir.path(), "old", &LIKE_KAFKA[..2]), broker(dir.path(), "new", &[]));
+    for topic in ["payments", "orders"] {
+        old.put(topic, 0..3);
+    }
+    new.mirror(&old);
+    has(&new.ok("mirror stop old --yes"), &["STOP THE PRODUCERS"]);
+    let (mut cluster, transaction) = new.open_transaction("payments");
+    transaction.commit(&mut cluster).expect("it commits");
+    until("the marker", || new.records("payments").len() == 4);
+    old.put("orders", 3..4);
+    new.put("orders", 4..6);
+    let said = new.refused("mirror reverse old --yes");
+    has(&said, &["payments-0 has no record at offset 4", "orders-0 has other", "MirrorMaker 2"]);
+    new.put("payments", 4..5);
+    assert_eq!(old.records("payments").len(), 3);
+    until("the strays", || new.mirrored("orders")["stray_offsets"] == 1);
+    has(&new.ok("mirror describe"), &["stray records"]);
+}
