@@ -28,6 +28,7 @@ PARTS = {
     "groups": "ten consumer groups on one topic, with librdkafka (three nodes)",
     "partitions": "a trickle into few and many partitions, with librdkafka and Java (three nodes)",
     "failover": "how long a producer waits after kill -9 of a node (three nodes)",
+    "mirror": "a mirror's first copy from one Kafka node, beside MirrorMaker 2",
     "validation": "the machine thread's CPU for validating zstd batches (Sordini, one node)",
     "threads": "the machine thread's CPU per request, inline and threaded (Sordini, one node)",
     "budget": "the loads within a memory budget (Sordini, one node)",
@@ -35,16 +36,17 @@ PARTS = {
 }
 WITH_KAFKA = {"startup", "loads", "synced", "fixed", "tls", "rates", "cold", "tools", "shares"}
 THREE_NODES = {"groups", "partitions", "failover"}
-WITH_KAFKA |= {"compressed", *THREE_NODES}
+WITH_KAFKA |= {"compressed", "mirror", *THREE_NODES}
 # The defaults under --targets.
 TARGETS = {"only": "loads,synced,fixed,tools", "seconds": 24.0, "warm_up": 45}
 ONE_NODE = {"startup", "cold", "validation", "threads", "budget", "idle"}
 # The parts that an option affects, by its flag and its field.
 AFFECTED = {
     ("--loads", "loads"): {"loads", "synced", "tls", "budget"},
-    ("--warm-up", "warm_up"): WITH_KAFKA - {"startup", "failover"},
+    ("--warm-up", "warm_up"): WITH_KAFKA - {"startup", "failover", "mirror"},
     ("--kafka-set", "kafka_settings"): WITH_KAFKA,
-    ("--retention-mib", "retention_mib"): set(PARTS) - {"startup", "partitions", "failover"},
+    ("--retention-mib", "retention_mib"): set(PARTS)
+    - {"startup", "partitions", "failover", "mirror"},
     ("--idle-partitions", "idle_partitions"): {"idle"},
     ("--partitions", "partitions"): {"partitions"},
 }
@@ -177,10 +179,10 @@ def parse() -> Options:
     given = {name for name, value in vars(args).items() if value != parser.get_default(name)}
     args.only = chosen("--only", args.only, list(PARTS))
     args.nodes = [int(nodes) for nodes in chosen("--nodes", args.nodes, ["1", "3"])]
-    if args.alone and "synced" in args.only:
+    if args.alone and (parts := {"synced", "mirror"} & set(args.only)):
         if "only" in given:
-            parser.error("synced applies to Kafka; leave it or --alone out")
-        args.only.remove("synced")
+            parser.error(f"{min(parts)} applies to Kafka; leave it or --alone out")
+        args.only = [part for part in args.only if part not in parts]
     if 1 not in args.nodes:
         if "only" in given and (parts := ONE_NODE & set(args.only)):
             parser.error(f"{min(parts)} runs only on one node; add 1 to --nodes")

@@ -13,6 +13,7 @@ from .parts import (
     failover,
     groups,
     loads,
+    mirror,
     partitions,
     rates,
     rest,
@@ -30,7 +31,7 @@ from .workloads import FIXED_RUNS, LARGE, MEDIUM, MIB, PARTITIONS, SEGMENT_BYTES
 # Estimates for two cores, in seconds.
 TURN = 4  # resuming, creating and deleting a topic, and settling
 KAFKA_START, KAFKA_RECOVERY, TOOLS_START, TOOLS_FULL = 7, 25, 15, 25
-CLIENT_START, KAFKA_FAILOVER = 4, 12
+CLIENT_START, KAFKA_FAILOVER, MIRROR_MAKER = 4, 12, 45
 KAFKA_PARTITIONS = 60  # that it creates in a second
 # Estimates of disk use, in bytes.
 JOURNAL_BYTES = 512 * MIB
@@ -158,13 +159,20 @@ def failover_steps(options: Options) -> list[Step]:
     return [step] if "failover" in options.only else []
 
 
+def mirror_steps(options: Options) -> list[Step]:
+    each = turns(options, mirror.seconds(options), 3) + TOOLS_START + MIRROR_MAKER
+    seconds = KAFKA_START + TURN + len(options.nodes) * each
+    step = Step("mirror", seconds, lambda run, _: mirror.measure(run), max(options.nodes))
+    return [step] if "mirror" in options.only else []
+
+
 def stages(options: Options) -> list[Stage]:
     planned = [
         Stage(nodes, shared_steps(options, nodes), 1 if options.alone else nodes * KAFKA_START)
         for nodes in options.nodes
     ]
     # Before the many partitions, whose deletion makes ext4 slow to create files.
-    planned.insert(0, Stage(0, failover_steps(options)))
+    planned.insert(0, Stage(0, failover_steps(options) + mirror_steps(options)))
     planned.append(Stage(0, separate_steps(options)))
     return [stage for stage in planned if stage.steps]
 
@@ -177,7 +185,7 @@ def disk_bytes(options: Options, planned: Sequence[Stage]) -> float:
     """Only one cluster has topics at a time."""
     retained = PARTITIONS * (options.retention_mib * MIB + SEGMENT_BYTES)
     unretained = tools.FULL_RECORDS * tools.RECORD_BYTES
-    nodes = max(1, *(stage.nodes for stage in planned))
+    nodes = max(1, *(stage.nodes or step.nodes for stage in planned for step in stage.steps))
     per_node = max(retained, unretained) + JOURNAL_BYTES
     return nodes * per_node + cold.topic_bytes(options) + OVERSHOOT_BYTES + FREE_BYTES_MIN
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import brokers
 
-from . import kafka, machine, proc
+from . import kafka, machine, mirror_maker, proc
 from .errors import BenchError
 from .options import FULL_SECONDS, ROOT, THREE_NODES, WITH_KAFKA, Options
 from .parts import rates
@@ -44,6 +44,9 @@ def programs(options: Options) -> tuple[Path, Path]:
         if not any(kafka.JARS.glob("kafka_2.13-*.jar")):
             require("mvn", "install Maven, which downloads Kafka")
             brokers.fetch_kafka(kafka.JARS)
+        if "mirror" in options.only:
+            require("mvn", "install Maven, which downloads MirrorMaker, or leave `mirror` out")
+            mirror_maker.fetch()
     program = options.program or ROOT / "target" / "release" / "sordini"
     if options.program is None:
         require("cargo", "install Rust, or name a binary with --program")

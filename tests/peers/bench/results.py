@@ -16,6 +16,8 @@ FEW_IDLE, MANY_IDLE = "few idle partitions", "many idle partitions"
 CHECKED, UNCHECKED = "records validated", "only headers validated"
 RDKAFKA, JAVA = "librdkafka", "Java"
 LIBRARIES = (RDKAFKA, JAVA)
+OWN_CONSUMER, JAVA_CONSUMER = "`sordini bench consume` from Kafka", "Java's consumer from Kafka"
+PRODUCERS, FIRST_COPY, MIRROR_MAKER = "producers to Sordini", "first copy", "MirrorMaker 2"
 
 
 class Sample(NamedTuple):

@@ -120,6 +120,19 @@ SECTIONS = [
         " new, and have their default timeouts.",
         [Column("longest wait for an acknowledgement", "longest_us", duration), UNFINISHED],
     ),
+    Section(
+        "mirror",
+        "Mirroring",
+        "A backlog of 1 KiB records is copied from one Kafka node, in plaintext. The first copy"
+        " counts from its first record, and MirrorMaker 2 in its second half. CPU is that of"
+        " Sordini's nodes, plus MirrorMaker's process.",
+        [
+            BYTES,
+            Column("CPU seconds per GB", "cpu_per_gb", number),
+            Column("first record after", "start_us", duration),
+            Column("complete after", "total_us", duration),
+        ],
+    ),
     Section("tls", "TLS", "Clients use TLS; replication is in plaintext.", LOAD),
     Section(
         "rates",

@@ -8,10 +8,15 @@ from .results import (
     BUDGETED,
     CHECKED,
     FEW_IDLE,
+    FIRST_COPY,
     INLINE,
+    JAVA_CONSUMER,
     KAFKA,
     LIBRARIES,
     MANY_IDLE,
+    MIRROR_MAKER,
+    OWN_CONSUMER,
+    PRODUCERS,
     SORDINI,
     THREADED,
     UNCHECKED,
@@ -140,6 +145,18 @@ def spread(results: Results, library: str) -> Iterator[Target]:
         yield Target(f"{name}: {what}", value, bound, False, undecided)
 
 
+def first_copy(results: Results, nodes: int) -> Iterator[Target]:
+    def median(case: str, key: str = "bytes_per_second") -> float | None:
+        return results.median("mirror", nodes, case, "", key)
+
+    read, written = max(median(c) or 0 for c in (OWN_CONSUMER, JAVA_CONSUMER)), median(PRODUCERS)
+    name = f"a mirror's first copy, {nodes_title(nodes)}"
+    measure = f"{name}: rate / the lower of the faster consumer's and the producers'"
+    yield Target(measure, ratio(median(FIRST_COPY), min(read, written or 0)), 0.8, True)
+    value = ratio(median(FIRST_COPY, "cpu_per_gb"), median(MIRROR_MAKER, "cpu_per_gb"))
+    yield Target(f"{name}: CPU per byte / MirrorMaker 2's", value, 1, False)
+
+
 def evaluate(results: Results) -> Iterator[Target]:
     def variant(part: str, load: Load, key: str, *names: str) -> float | None:
         return ratio(*(results.median(part, 1, load.title, name, key) for name in names))
@@ -177,6 +194,8 @@ def evaluate(results: Results) -> Iterator[Target]:
     for library in LIBRARIES:
         yield from spread(results, library)
     yield idle(results)
+    for nodes in (1, 3):
+        yield from first_copy(results, nodes)
     for load in (SMALL, MEDIUM, LARGE):
         value = variant("budget", load, "bytes_per_second", BUDGETED, UNRESTRICTED)
         measure = f"{load.title}: rate with a {BUDGETED} / with the {UNRESTRICTED}"

@@ -11,10 +11,15 @@ from .paced.figures import Waits, figures
 from .results import (
     BARE,
     FEW_IDLE,
+    FIRST_COPY,
     INLINE,
     JAVA,
+    JAVA_CONSUMER,
     KAFKA,
     MANY_IDLE,
+    MIRROR_MAKER,
+    OWN_CONSUMER,
+    PRODUCERS,
     SORDINI,
     THREADED,
     Measurement,
@@ -76,6 +81,20 @@ class ReportTest(unittest.TestCase):
         self.add("loads", MEDIUM, SORDINI, 3, bytes_per_second=850)
         self.add(BARE, MEDIUM, "", 3, appended_per_second=3000)
         self.assertEqual(self.target("100 KB, three nodes: rate"), (1, "met"))
+
+    def test_a_first_copy_is_compared_with_its_bottleneck(self) -> None:
+        def add(case: str, **values: float) -> None:
+            self.results.measurements.append(Measurement("mirror", 1, case, "", values))
+
+        add(FIRST_COPY, bytes_per_second=400, cpu_per_gb=1)
+        add(PRODUCERS, bytes_per_second=1000)
+        self.assertEqual(self.target("copy, one node: rate"), (None, "not measured"))
+        add(JAVA_CONSUMER, bytes_per_second=500)
+        self.assertEqual(self.target("copy, one node: rate"), (0.8, "met"))
+        add(OWN_CONSUMER, bytes_per_second=2000)
+        self.assertEqual(self.target("copy, one node: rate"), (0.4, "missed"))
+        add(MIRROR_MAKER, cpu_per_gb=4)
+        self.assertEqual(self.target("copy, one node: CPU"), (0.25, "met"))
 
     def test_one_request_in_flight_gets_25_us(self) -> None:
         self.add(BARE, SINGLE, "", sync_us=55, exchange_us=20)
