@@ -281,6 +281,50 @@ groups:
           description: No client got them. The log names the object; restore it if this repeats.
           runbook_url: docs/runbook.md#chunkslost-storecorruption
 
+  - name: sordini-mirrors
+    # Only the controller has these metrics, so the rules drop its instance.
+    rules:
+      - alert: SordiniMirrorFailed
+        expr: max by (job, mirror) (sordini_mirror_failed_partitions) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} copies {{ $value }} partitions no more"
+          description: "`sordini mirror describe` gives the cause and the remedy of each."
+          runbook_url: docs/runbook.md#mirrorfailed-mirrorlagging
+
+      - alert: SordiniMirrorLagging
+        expr: |
+          max by (job, mirror) (
+            sordini_mirror_source_up == 0
+            or sordini_mirror_lag_seconds > 60
+            or sordini_mirror_unreported_topics > 0
+            or sordini_mirror_group_offsets_age_seconds > 60 and sordini_mirror_source_up
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} lags, or cannot use its source"
+          description: "`sordini mirror describe` shows the lag and what delays the copy."
+          runbook_url: docs/runbook.md#mirrorfailed-mirrorlagging
+
+      - alert: SordiniMirrorStrays
+        expr: max by (job, mirror) (sordini_mirror_stray_offsets) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The source of {{ $labels.mirror }} has taken records after the cut-over"
+          description: They are not in this cluster. Move their producer, and send them again.
+          runbook_url: docs/runbook.md#mirrorstrays-mirrorfenceleft
+
+      - alert: SordiniMirrorFenceLeft
+        expr: max by (job, mirror) (sordini_mirror_left_fences) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The source of {{ $labels.mirror }} may still be fenced after an undone cut-over"
+          description: Neither cluster takes writes. `sordini mirror describe` says how to lift it.
+          runbook_url: docs/runbook.md#mirrorstrays-mirrorfenceleft
+
   - name: sordini-clients
     rules:
       - alert: SordiniRequestErrors

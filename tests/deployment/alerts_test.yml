@@ -444,3 +444,45 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="SordiniStoreLeftOver"}', value: 1}
+
+  - name: a source is lost while the controller moves, and a paused mirror is fine
+    interval: 1m
+    input_series:
+      - series: sordini_mirror_source_up{job="s", instance="a", mirror="old"}
+        values: 0x2 stale
+      - series: sordini_mirror_source_up{job="s", instance="b", mirror="old"}
+        values: _x3 0x20
+      - series: sordini_mirror_left_fences{job="s", instance="b", mirror="old"}
+        values: _x3 1x20
+      - series: sordini_mirror_group_offsets_age_seconds{job="s", instance="b", mirror="done"}
+        values: 900x20
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="SordiniMirrorLagging"}', value: 1}
+          - {labels: '{alertname="SordiniMirrorFenceLeft"}', value: 1}
+
+  - name: a mirrored partition fails, a topic lags, and the source takes stray records
+    interval: 1m
+    input_series:
+      - series: sordini_mirror_failed_partitions{job="s", instance="a", mirror="old"}
+        values: 1x20
+      - series: sordini_mirror_lag_seconds{job="s", instance="a", mirror="old"}
+        values: 0+30x20
+      - series: sordini_mirror_stray_offsets{job="s", instance="a", mirror="old"}
+        values: 0x4 7x15
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="SordiniMirrorFailed"}', value: 1}
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="SordiniMirrorFailed"}', value: 1}
+          - {labels: '{alertname="SordiniMirrorLagging"}', value: 1}
+          - {labels: '{alertname="SordiniMirrorStrays"}', value: 1}
