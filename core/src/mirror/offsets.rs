@@ -63,6 +63,8 @@ pub(super) struct OffsetCopier {
     wants: BTreeMap<Str, Want>,
     /// Since when the source has not responded.
     failing_since: Option<Mono>,
+    /// The groups that were reported to get old offsets since it last did.
+    warned: BTreeSet<Str>,
     /// Those of the last periodic round, and of the current one.
     notes: [BTreeSet<Note>; 2],
 }
@@ -117,7 +119,9 @@ impl OffsetCopier {
         if is_down || now.ms_since(since) >= 6 * interval_ms {
             let why = if is_down { "the source is unreachable" } else { "the copy lags" };
             let what = format!("the group {group:?} gets offsets that may be old, because {why}");
-            env.warn(mirror, what);
+            if self.warned.len() < NOTES_MAX && self.warned.insert(group.into()) {
+                env.warn(mirror, what);
+            }
             return false;
         }
         want.refused = retried.or(is_last.then_some(since));
@@ -215,6 +219,7 @@ impl OffsetCopier {
 
     fn on_outcome(&mut self, began: Mono, outcome: Outcome) {
         self.failing_since = self.failing_since.or(Some(began)).filter(|_| outcome.is_unreachable);
+        self.warned.retain(|_| outcome.is_unreachable);
         outcome.notes.into_iter().for_each(|note| self.note(note));
     }
 }

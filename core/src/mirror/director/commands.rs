@@ -77,6 +77,7 @@ impl Director {
         let topics = changed?;
         if let (Some(id), Some(properties)) = (id, credentials) {
             keyring.add(id, &properties);
+            self.informed_at = Some(env.now());
         }
         // What it knows of the source may be for other settings.
         if let Some(duty) = self.duties.get_mut(&name) {

@@ -44,6 +44,8 @@ struct Duty {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Director {
     epoch: Option<Epoch>,
+    /// From then on, a node that has not reported its credentials lacks them.
+    informed_at: Option<Mono>,
     reports: Reports,
     duties: BTreeMap<String, Duty>,
     /// When each copy last had all that its source had.
@@ -61,7 +63,8 @@ impl Director {
     ) -> Option<&'d mut Director> {
         let epoch = env.replicas.partition(LogId::METADATA).leads();
         if slot.as_ref().and_then(|director| director.epoch) != epoch {
-            *slot = epoch.map(|_| Box::new(Director { epoch, ..Director::default() }));
+            let informed_at = Some(env.now().after_ms(env.interval_ms(1)));
+            *slot = epoch.map(|_| Box::new(Director { epoch, informed_at, ..Director::default() }));
         }
         slot.as_deref_mut()
     }

@@ -24,7 +24,8 @@ impl Director {
         let alive: BTreeSet<_> = alive.chain([local.me()]).collect();
         let mirrors = metadata.mirrors().mirrors.iter().map(|(name, mirror)| {
             let mut status = self.mirror_status(metadata, name, mirror, now);
-            let mut lacking = alive.clone();
+            let is_informed = self.informed_at.is_some_and(|at| at <= now.mono);
+            let mut lacking = if is_informed { alive.clone() } else { BTreeSet::new() };
             for (node, _, report) in self.reports.of_mirror(name) {
                 if report.credentials == mirror.credentials {
                     lacking.remove(&node);
