@@ -8,7 +8,7 @@ mod admin;
 mod data;
 
 use super::Pair;
-use super::calls::Request;
+use super::calls::{Outage, Request};
 use super::history::{CONSUMED, Place, TRIMMED};
 use crate::chance::Chance;
 use crate::heap::{MS, Nanos};
@@ -158,8 +158,8 @@ impl Kafka {
 
 /// A restart or an election. With `loses`, the new leader lacks the last batches.
 pub(super) fn upset(pair: &mut Pair<'_>, loses: bool) {
-    let (kafka, place) = (&mut pair.kafka, *pair.chance.pick(&[TRIMMED, CONSUMED]));
-    let (restarts, count) = (pair.chance.odds(1, 2), 1 + pair.chance.index(3));
+    let (kafka, place) = (&mut pair.kafka, *pair.chance.pick(&[TRIMMED, CONSUMED, CONSUMED]));
+    let (restarts, count) = (pair.chance.odds(1, 2), 1 + pair.chance.index(4));
     if restarts {
         (kafka.life, kafka.down_until) = (kafka.life + 1, pair.now + pair.chance.below(200) * MS);
     }
@@ -174,6 +174,9 @@ pub(super) fn upset(pair: &mut Pair<'_>, loses: bool) {
         partition.end = from;
         partition.sequences.retain(|_, offset| *offset < from);
         pair.history.lose(place, from);
+        // Producers may refill the offsets before the mirror looks again.
+        let during = pair.now..pair.now + pair.chance.pick(&[0, 600, 600]) * MS;
+        pair.calls.outages.push(Outage { during, stalls: false, is_of_fetches: true, node: None });
     }
     pair.tell(|| {
         format!("Kafka: {place:?} has a new leader (restart: {restarts}), and loses from {lost:?}")

@@ -120,6 +120,11 @@ pub(super) fn draw(seed: u64) -> Option<String> {
     if chance.odds(1, 4) {
         let _ = writeln!(out, "first_offset = {}", (1_u64 << chance.pick(&[15, 32])) - 20);
     }
+    // That story needs the leaders to stay where they are.
+    if out.contains("hides_fence = true") && chance.odds(1, 2) {
+        write_fault(&mut out, "net_delay", 1, (0, shape.span_s), "1ms..20ms", "");
+        return Some(out);
+    }
     faults(chance, &mut out, shape);
     if shape.is_cluster() && chance.odds(1, 2) {
         failovers(chance, &mut out, shape);
@@ -142,7 +147,10 @@ fn story(chance: &mut Chance, out: &mut String, shape: &Shape) {
     let _ = writeln!(out, "[mirror]\nsource = \"{source}\"\nending = \"{ending}\"");
     let _ = writeln!(out, "outages = {}\nstalls_fetches = {}", chance.below(4), chance.odds(1, 2));
     match is_kafka {
-        true => _ = writeln!(out, "losses = {}", chance.below(3)),
-        false => _ = writeln!(out, "hides_fence = {}", shape.is_cluster() && chance.odds(1, 2)),
+        true => _ = writeln!(out, "losses = {}", chance.pick(&[0, 1, 2, 3])),
+        false => {
+            let can_hide = shape.is_cluster() && ["stop", "reverse"].contains(&ending);
+            let _ = writeln!(out, "hides_fence = {}", can_hide && chance.odds(2, 3));
+        }
     }
 }

@@ -68,7 +68,8 @@ impl Kafka {
     }
 
     fn replicated_at(&mut self) -> Nanos {
-        self.now + *self.chance.pick(&[0, 0, 0, 0, 0, 5, 5, 400]) * MS
+        let ms = if self.chance.odds(1, 60) { 400 } else { *self.chance.pick(&[0, 0, 5]) };
+        self.now + ms * MS
     }
 
     pub(super) fn produce(
