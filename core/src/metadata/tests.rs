@@ -401,6 +401,7 @@ fn a_released_record_keeps_its_feature_level() {
             detail: "lost".into(),
         }
         .into(),
+        mirrors::MirrorChange::Mirror { name: "m".into(), mirror: None }.into(),
     ];
     let mut kinds = BTreeSet::new();
     for record in one_of_each().into_iter().chain(tiering) {

@@ -132,3 +132,44 @@ impl Metadata {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::mirror::{Failure, Final, Phase};
+    use crate::metadata::{Committed, FeatureLevel, Fold, MetadataRecord, TopicId};
+    use crate::quota::{Entity, Limit, Name};
+
+    #[test]
+    fn mirrors_are_stored_in_a_version_of_their_own() {
+        let (topic, mut metadata) = (TopicId([7; 16]), Metadata::new());
+        let mirror = Mirror { source: "a:1".into(), credentials: Some(9), ..Mirror::default() };
+        let entry = MirrorTopic {
+            mirror: "m".into(),
+            phase: Phase::Stopped,
+            failures: vec![Failure { end: 3, ..Failure::default() }],
+            finals: vec![Final { source_end: Some(4), ..Final::default() }],
+            ..MirrorTopic::default()
+        };
+        let entity = Entity { user: Some(Name::Default), ..Entity::default() };
+        let (limit, amount) = (Limit::Mutations, Some(Amount::from(2.0)));
+        let records = [
+            MetadataRecord::FeatureLevelRaised { level: FeatureLevel::MIRRORING },
+            MetadataRecord::TopicCreated { topic, name: "t".into() },
+            MirrorChange::Mirror { name: "m".into(), mirror: Some(mirror) }.into(),
+            MirrorChange::Topic { topic, entry }.into(),
+            MirrorChange::Quota { mirror: "m".into(), entity, limit, amount }.into(),
+            MetadataRecord::TopicDeleted { topic },
+        ];
+        for (at, record) in (0..).zip(records) {
+            assert_eq!(MetadataRecord::decode(&record.encode()).as_ref(), Ok(&record));
+            metadata.apply(Offset(at), &record).unwrap();
+            let section = Committed::new(metadata.clone()).section();
+            assert_eq!(section.version, if at < 2 { 3 } else { 7 });
+            let loaded = Committed::load(section.version, &section.bytes).unwrap();
+            assert_eq!(loaded.state(), &metadata);
+        }
+        assert_eq!(metadata.mirrors().mirrors["m"].finished, ["t"]);
+        assert!(metadata.mirrors().used_ids.contains(&topic));
+    }
+}

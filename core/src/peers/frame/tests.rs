@@ -145,6 +145,8 @@ fn all() -> Vec<Frame> {
         Frame::Status(Status { condition: Condition::Stalled, tick: 9, links: vec![link] }),
         Frame::Ping { tick: 8 },
         Frame::Load(LoadMessage::Request),
+        Frame::Mirror(Box::new(MirrorMessage::WantEnds { logs: vec![1, 2] })),
+        Frame::Credentials { id: 7, properties: Hidden(Bytes::from_static(b"{}")) },
         Frame::Load(LoadMessage::Report(Box::new(LoadSlice {
             report: 300,
             index: 1,
