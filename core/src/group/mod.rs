@@ -500,6 +500,10 @@ impl Groups {
             for (topic, partition) in offsets.collect::<Vec<_>>() {
                 draft.put(Change::Offset { topic, partition, committed: None });
             }
+            // Otherwise the commit of an open transaction would bring the group back.
+            for (topic, partition) in draft.pending.unstable(id) {
+                draft.put(Change::Offset { topic, partition, committed: None });
+            }
             members.forget(draft);
             Ok(())
         });

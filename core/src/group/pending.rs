@@ -67,6 +67,15 @@ impl Pending {
         all.and_then(|key| self.all.get(&key)).is_some_and(|all| all.iter().any(|w| !w.is_deleted))
     }
 
+    /// The partitions of a group for which [`Self::is_unstable`] holds.
+    pub fn unstable(&self, group: &Str) -> Vec<(Str, i32)> {
+        let from = self.all.range((group.clone(), Str::EMPTY, i32::MIN)..);
+        from.take_while(|((of, ..), _)| of == group)
+            .filter(|(_, all)| all.iter().any(|wanted| !wanted.is_deleted))
+            .map(|((_, topic, partition), _)| (topic.clone(), *partition))
+            .collect()
+    }
+
     /// The log says something of a group that counts at once: what was wanted before does not.
     pub fn outdate(&mut self, group: &Str, change: &Change) {
         if let Change::Offset { topic, partition, committed } = change
