@@ -9,6 +9,7 @@ use crate::base::{Call, ConnId, Record, RequestId};
 use crate::config::broker::BrokerConfig;
 use crate::config::group_coordinator::GroupSettings;
 use crate::metadata::{Fold, Metadata, MetadataRecord, TopicId};
+use crate::txn::Producer;
 use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng;
 use sordini_btree::BTreeMap;
@@ -438,6 +439,36 @@ fn an_administrator_resets_the_offsets_of_an_empty_group_only() {
     assert_eq!(rig.committed(), None);
     assert!(rig.groups.describe(&GROUP).is_err());
     assert_eq!(rig.turn(|groups, turn| groups.delete(turn, &GROUP)), Err(Refusal::NotFound));
+}
+
+#[test]
+fn deleting_a_group_deletes_the_offsets_of_its_open_transactions() {
+    for restarts in [false, true] {
+        let mut rig = Rig::new();
+        let joined = rig.one();
+        rig.leaves(&joined.member_id).unwrap();
+        let (producer, other) = (Producer { id: 1, epoch: 0 }, Str::of("other"));
+        // The rig would replay them as plain commits, so they stay out of its log.
+        let pending = rig.turn(|groups, turn| {
+            for group in [GROUP, other.clone()] {
+                groups.commit_later(turn, &group, NOBODY, producer, at(5)).unwrap();
+            }
+            std::mem::take(&mut turn.records)
+        });
+        let end = rig.log.len();
+        assert_eq!(rig.turn(|groups, turn| groups.delete(turn, &GROUP)), Ok(()));
+        let mut groups = rig.groups;
+        if restarts {
+            groups = Groups::default();
+            rig.log[..end].iter().for_each(|r| groups.replay(Some(r.key.clone()), r.value.clone()));
+            pending.into_iter().for_each(|r| groups.replay_later(1, Some(r.key), r.value));
+            rig.log[end..].iter().for_each(|r| groups.replay(Some(r.key.clone()), r.value.clone()));
+        }
+        assert!(!groups.is_unstable(&GROUP, "orders", 0));
+        groups.replay_end(producer.id, true);
+        assert!(groups.committed(&GROUP).is_none());
+        assert!(groups.committed(&other).is_some());
+    }
 }
 
 #[test]
