@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail};
 use clap::Args;
 use sordini_client::admin::mirror::{MirrorCommand, MirrorStatus, Phase, TopicStatus};
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 pub const EXAMPLES: &str = "\
 Examples:
@@ -18,9 +18,6 @@ Examples:
 
 A topic that exists here is not copied. _schemas is copied whatever the patterns are, unless the
 mirror was created --without schemas.";
-
-/// The controller creates many topics in several rounds, with shorter pauses than this.
-const SETTLE_TIME: Duration = Duration::from_millis(300);
 
 /// `sordini mirror start`
 #[derive(Args, Debug)]
@@ -36,16 +33,17 @@ pub fn run(args: &StartArgs) -> Result<()> {
     let Selection { name, patterns, broker } = &args.selection;
     let (selector, mut session) = (Patterns::new(patterns)?, Session::open(broker)?);
     let known: BTreeSet<_> = session.status(name)?.topics.into_iter().map(|t| t.topic).collect();
-    session.run(&MirrorCommand::Start { name: name.clone(), patterns: patterns.clone() })?;
-    await_source(&mut session, name)
-        .with_context(|| format!("the mirror {name} is started, but cannot use its source yet"))?;
-    let mut seen = (usize::MAX, Instant::now());
-    let status = session.until(name, session.timeout, |status| {
-        if status.topics.len() != seen.0 {
-            seen = (status.topics.len(), Instant::now());
+    let start = MirrorCommand::Start { name: name.clone(), patterns: patterns.clone() };
+    let mut count = known.len();
+    // Each start has the source surveyed anew, and one survey creates only so many topics.
+    let status = loop {
+        session.run(&start)?;
+        let failed = || format!("the mirror {name} is started, but cannot use its source yet");
+        let status = await_source(&mut session, name).with_context(failed)?;
+        if std::mem::replace(&mut count, status.topics.len()) >= count {
+            break status;
         }
-        seen.1.elapsed() >= SETTLE_TIME
-    })?;
+    };
     let is_chosen = |topic: &TopicStatus| {
         topic.phase.is_copy() && (selector.matches(&topic.topic) || !known.contains(&topic.topic))
     };
