@@ -11,7 +11,7 @@ use crate::output::Progress;
 use anyhow::{Result, bail, ensure};
 use sordini_client::admin::{NewTopic, create_topic};
 use sordini_client::consumer::Isolation::ReadCommitted;
-use sordini_client::{ErrorCode, Producer, ProducerConfig, Record, check_code, error_code};
+use sordini_client::{Codec, ErrorCode, Producer, ProducerConfig, Record, check_code, error_code};
 use sordini_wire::batch::RecordView;
 use sordini_wire::message::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use std::collections::BTreeMap;
@@ -19,12 +19,13 @@ use std::ops::Range;
 
 const ID_HEADER: &[u8] = b"sordini.topic.id";
 const OFFSET_HEADER: &[u8] = b"sordini.offset";
+/// More than the two add to a record.
+const HEADER_BYTES: i32 = 1024;
 /// The configs with which a topic keeps every record.
 const KEEPING: [(&str, &str); 3] =
     [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
-/// Those with which it takes any record as it is.
-const TAKING: [(&str, &str); 4] = [
-    ("max.message.bytes", "2147483647"),
+/// Those with which it takes any timestamp.
+const TAKING: [(&str, &str); 3] = [
     ("message.timestamp.type", "CreateTime"),
     ("message.timestamp.after.max.ms", "9223372036854775807"),
     ("message.timestamp.before.max.ms", "9223372036854775807"),
@@ -44,7 +45,10 @@ pub fn save(pair: &mut Pair, broker: &BrokerArg, log: &Log, ranges: &[Range<i64>
     prepare(there, &name, log)?;
     let writer = broker.connect_to(&pair.there_brokers, there.cluster.security().clone())?;
     let (idempotent, create_topic, timeout) = (true, false, there.timeout);
-    let config = ProducerConfig { idempotent, create_topic, timeout, ..Default::default() };
+    // A record may have fitted its topic only because it was compressed.
+    let compression = Codec::Zstd;
+    let config =
+        ProducerConfig { idempotent, create_topic, compression, timeout, ..Default::default() };
     let mut producer = Producer::new(writer, &name, config)?;
     // The last pass finds each record in the saved topic, and so writes none.
     for _ in 0..3 {
@@ -60,6 +64,8 @@ fn prepare(there: &mut Session, name: &str, log: &Log) -> Result<()> {
     let (partitions, replicas) = (log.ranges.len(), log.topic.partitions[0].replicas.len());
     let new = NewTopic::new(name).partitions(partitions as i32).replication_factor(replicas as i16);
     let new = KEEPING.iter().chain(&TAKING).fold(new, |new, (key, value)| new.config(*key, *value));
+    let limit: i32 = config(there, &log.topic.name, "max.message.bytes")?.parse()?;
+    let new = new.config("max.message.bytes", limit.saturating_add(HEADER_BYTES).to_string());
     let found = there.retry(|cluster| match create_topic(cluster, &new) {
         Err(error) if error_code(&error) != Some(ErrorCode::TOPIC_ALREADY_EXISTS) => Err(error),
         _ => cluster.new_topic(name),

@@ -123,8 +123,8 @@ fn plan(pair: &mut Pair, ways: &mut [Way]) -> Result<String> {
     }
     crate::output::combine_errors(errors).map_err(|error| error.context("nothing was changed"))?;
     Ok(format!(
-        "{}{notes}These topics are fenced here, and take no writes until they are copied. No \
-         producer may write to them on the old cluster meanwhile.\nStop their consumers first: \
+        "{}{notes}These topics will be fenced here. No producer may write to them on the old \
+         cluster before this command ends.\nStop their consumers first: \
          the groups' offsets are copied back once. Configs, ACLs and new topics are not.\n",
         table(&["topic", "records to copy", "change on the old cluster"], &rows)
     ))

@@ -3,11 +3,11 @@
 use super::Pair;
 use crate::mirror::session::Session;
 use anyhow::{Context, Result, ensure};
-use sordini_client::admin::describe_configs;
+use sordini_client::admin::{describe_configs, describe_topics};
 use sordini_client::consumer::Isolation;
 use sordini_client::{Consumer, ConsumerConfig, ErrorCode, Start, Topic, error_code, offsets};
 use sordini_wire::batch::RecordView;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::{ControlFlow, Range};
 use std::time::Instant;
@@ -38,6 +38,40 @@ impl Log {
         ensure!(ranges.missing.is_empty(), "{}", ranges.missing.join("; "));
         let ranges = ranges.found.values().map(|range| range.first..range.end).collect();
         Ok(Some(Log { topic, ranges }))
+    }
+
+    /// Those of these topics that exist, with a few requests for all that are healthy.
+    pub fn find_all(session: &mut Session, names: &[&str]) -> Result<BTreeMap<String, Log>> {
+        let wanted = BTreeSet::from_iter(names.iter().copied());
+        let (topics, listed) = session.retry(|cluster| {
+            let mut topics = describe_topics(cluster)?;
+            topics.retain(|t| {
+                wanted.contains(&*t.name) && t.partitions.iter().all(|p| p.leader >= 0)
+            });
+            let all = Vec::from_iter(topics.iter().flat_map(|topic| {
+                topic.partitions.iter().map(|p| (p.leader, topic.name.clone(), p.index))
+            }));
+            let starts = offsets::list_all(cluster, all.clone(), offsets::EARLIEST)?;
+            Ok((topics, [starts, offsets::list_all(cluster, all, offsets::LATEST)?]))
+        })?;
+        let mut all = BTreeMap::new();
+        for topic in topics {
+            let offset = |side: usize, index: i32| {
+                let found = listed[side].get(&(topic.name.clone(), index));
+                found.filter(|found| found.error_code == 0).map(|found| found.offset)
+            };
+            let ranges =
+                topic.partitions.iter().map(|p| Some(offset(0, p.index)?..offset(1, p.index)?));
+            if let Some(ranges) = ranges.collect() {
+                all.insert(topic.name.to_string(), Log { topic, ranges });
+            }
+        }
+        for name in wanted {
+            if !all.contains_key(name) {
+                all.extend(Log::find(session, name)?.map(|log| (name.to_owned(), log)));
+            }
+        }
+        Ok(all)
     }
 
     pub fn of(session: &mut Session, name: &str) -> Result<Log> {

@@ -10,12 +10,13 @@ use crate::mirror::describe::not_copied;
 use crate::mirror::session::topics;
 use crate::mirror::source::{Source, addresses, await_source};
 use crate::mirror::stop::AFTERMATH;
-use crate::output::{count, story, table, visible};
-use anyhow::{Context, Result, anyhow, ensure};
+use crate::output::{Progress, count, story, table, visible};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use serde_json::{Value, json};
 use sordini_client::admin::mirror::{
     MirrorCommand, MirrorOverview, MirrorStatus, SourceProperties, TopicEnds, TopicStatus,
 };
+use std::collections::BTreeSet;
 use std::mem::discriminant;
 use std::ops::Range;
 
@@ -160,21 +161,43 @@ fn make_plan<'a>(
     stopped: &'a [TopicStatus],
     theirs: &MirrorOverview,
 ) -> Result<Plan<'a>> {
-    stopped.iter().map(|topic| Ok((topic, choose(pair, topic, theirs)?))).collect()
+    let id = Some(&pair.here_id);
+    let back = theirs.mirrors.iter().filter(|mirror| mirror.cluster_id.as_ref() == id);
+    let copies = back.flat_map(|mirror| &mirror.topics).filter(|topic| topic.phase.is_copy());
+    let copies = BTreeSet::from_iter(copies.map(|topic| &topic.topic));
+    let fenced = theirs.fenced.iter().filter(|(_, by)| Some(by) == id);
+    let fenced = BTreeSet::from_iter(fenced.map(|(topic, _)| topic));
+    let open = stopped.iter().filter(|status| !copies.contains(&status.topic));
+    let names = Vec::from_iter(open.map(|status| status.topic.as_str()));
+    let mut here = Log::find_all(&mut pair.here, &names)?;
+    let mut there = Log::find_all(&mut pair.there, &names)?;
+    let (mut progress, mut plan) = (Progress::pieces(stopped.len() as u64, "topics"), Plan::new());
+    for status @ TopicStatus { topic, .. } in stopped {
+        let action = match (here.remove(topic), there.remove(topic)) {
+            _ if copies.contains(topic) => Action::None,
+            (None, _) => bail!("{topic} has just been deleted here"),
+            (_, None) => Action::Copy,
+            (Some(here), Some(there)) => {
+                let twins = Twins { here, there, has_same_times: true };
+                choose(pair, status, twins, fenced.contains(topic))?
+            }
+        };
+        plan.push((status, action));
+        progress.set(plan.len() as u64);
+    }
+    Ok(plan)
 }
 
-fn choose(pair: &mut Pair, status: &TopicStatus, theirs: &MirrorOverview) -> Result<Action> {
-    let (name, id) = (&status.topic, &pair.here_id);
-    let ours = theirs.mirrors.iter().filter(|mirror| mirror.cluster_id.as_ref() == Some(id));
-    if ours.flat_map(|mirror| &mirror.topics).any(|t| t.topic == *name && t.phase.is_copy()) {
-        return Ok(Action::None);
-    }
-    let is_fenced = theirs.fenced.iter().any(|(topic, by)| (topic, by) == (name, id));
-    let Some(there) = Log::find(&mut pair.there, name)? else { return Ok(Action::Copy) };
-    let is_unmoved = there.ends().iter().eq(status.finals.iter().map(|last| &last.end));
+fn choose(pair: &mut Pair, status: &TopicStatus, twins: Twins, is_fenced: bool) -> Result<Action> {
+    let is_unmoved = twins.there.ends().iter().eq(status.finals.iter().map(|last| &last.end));
     let is_untouched = is_unmoved && is_fenced && !status.is_forced;
-    let twins = Twins { here: Log::of(&mut pair.here, name)?, there, has_same_times: true };
-    let (mut ranges, mut can_go_on) = (Vec::new(), is_unmoved);
+    let has_rest = |(index, has): (usize, &Range<i64>)| twins.here.range(index).start <= has.end;
+    let can_follow = is_unmoved && twins.there.ranges.iter().enumerate().all(has_rest);
+    // Nothing is deleted then, and the new mirror compares the last records itself.
+    if is_untouched && can_follow {
+        return Ok(Action::Adopt);
+    }
+    let (mut ranges, mut can_go_on) = (Vec::new(), can_follow);
     for (index, has) in twins.there.ranges.iter().enumerate() {
         let last = status.finals.get(index).copied().unwrap_or_default();
         let end = has.end.min(last.end as i64);
@@ -184,7 +207,7 @@ fn choose(pair: &mut Pair, status: &TopicStatus, theirs: &MirrorOverview) -> Res
         // A transaction that was aborted here may have been committed there.
         let from =
             if is_prefix { (last.stable as i64).clamp(has.start, has.end) } else { has.start };
-        can_go_on &= is_prefix && from == has.end && twins.here.range(index).start <= has.end;
+        can_go_on &= is_prefix && from == has.end;
         ranges.push(from..has.end);
     }
     Ok(if can_go_on { Action::Adopt } else { Action::Replace(twins.there, ranges) })
@@ -306,8 +329,8 @@ fn copy_afresh(pair: &mut Pair, args: &ReverseArgs, back: &Back, plan: &Plan<'_>
         }
     }
     let lacking = |status: &MirrorStatus| {
-        let has = |name: &String| status.topics.iter().any(|topic| topic.topic == *name);
-        Vec::from_iter(fresh.iter().copied().filter(|name| !has(name)))
+        let has = BTreeSet::from_iter(status.topics.iter().map(|topic| &topic.topic));
+        Vec::from_iter(fresh.iter().copied().filter(|name| !has.contains(name)))
     };
     let wait = pair.there.timeout;
     let status = pair.there.until(&back.name, wait, |status| lacking(status).is_empty())?;
