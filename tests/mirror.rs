@@ -5,7 +5,7 @@ mod secured;
 mod sources;
 
 use crate::broker::Broker;
-use crate::certificates::path;
+use crate::certificates::{AUTHORIZER, path};
 use crate::cluster::PROGRAM;
 use crate::http::{ask, ask_as};
 use crate::metrics::{HTTP, page, shown};
@@ -154,6 +154,28 @@ fn an_overtaking_or_recreated_source_fails_the_partition_and_keeps_the_copy() {
     until("the skip", || {
         parsed(&text(&new.run("consume clicks --json", "").stdout)) == old.records("clicks")
     });
+}
+
+#[test]
+fn a_copy_takes_only_local_changes_and_its_mirror_needs_acls() {
+    let dir = scratch();
+    let open = ["--set", AUTHORIZER, "--set", "allow.everyone.if.no.acl.found=true"];
+    let (_old, new) = pair(dir.path(), [&[], &open]);
+    has(&new.refused("topic trim orders --before end --execute"), &["POLICY_VIOLATION"]);
+    for change in ["--partitions 3", "--set retention.ms=1"] {
+        has(&new.refused(&format!("topic alter orders {change}")), &["read-only copy"]);
+    }
+    new.ok("topic alter orders --set min.insync.replicas=1");
+    assert_eq!(new.records("orders").len(), 10);
+
+    // A resource's first ACL locks out everything else.
+    new.ok("acl add alice read --topic orders");
+    new.ok("acl add ANONYMOUS describe --cluster");
+    let shown = new.ok("mirror describe");
+    assert!(shown.contains("<hidden>") && !shown.contains("orders"), "{shown}");
+    for command in ["pause old", "stop old --force --yes", "delete old", "unfence orders"] {
+        has(&new.refused(&format!("mirror {command}")), &["CLUSTER_AUTHORIZATION_FAILED"]);
+    }
 }
 
 #[test]

@@ -123,6 +123,9 @@ async function cluster({ producer }) {
   await field("Added nodes").fill("1");
   await click("Plan");
   await until(async () => (await cells("Load", 0)()).length, 4);
+  await link("Mirrors").click();
+  await sees("There are no mirrors");
+  await inspect("mirrors");
 }
 
 async function brokers() {

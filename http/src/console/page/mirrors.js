@@ -158,6 +158,6 @@ function details(topic) {
     topic.left_fence && "the source may still be fenced",
     BigInt(topic.strays) > 0n && `stray records at the source: ${plural(topic.strays, "offset")}`,
   ];
-  const shown = lines.map((line) => line && el("div", {}, sentence(line)));
+  const shown = lines.map((line) => line && el("div", { class: "remark" }, sentence(line)));
   return [firstCopy(topic, topic.topic), ...shown];
 }
