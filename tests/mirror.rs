@@ -179,6 +179,17 @@ fn a_copy_takes_only_local_changes_and_its_mirror_needs_acls() {
 }
 
 #[test]
+fn a_group_that_moves_at_once_continues_at_its_last_commit() {
+    let dir = scratch();
+    let (old, new) = pair(dir.path(), [&[], &[]]);
+    let before = old.ok("consume orders --group g --count 4");
+    let all = before + &new.ok("consume orders --group g");
+    let mut all = Vec::from_iter(all.lines());
+    all.sort_unstable();
+    assert_eq!(all, Vec::from_iter((0..10).map(|n| format!("v{n}"))));
+}
+
+#[test]
 fn a_stop_that_cannot_finish_is_undone_and_a_killed_one_is_followed() {
     let dir = scratch();
     let (old, new) = pair(dir.path(), [&[], &[]]);

@@ -1,6 +1,6 @@
 //! Committed offsets of consumer groups.
 
-use crate::{Cluster, Connection, TopicPartition, check_code};
+use crate::{Cluster, Connection, TopicPartition, check_code, error_code};
 use anyhow::Result;
 use sordini_wire::message::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -43,12 +43,38 @@ pub fn committed(
     })
 }
 
+/// Fetches a group's committed offsets in some partitions. Unlike [`committed`], this waits for a
+/// mirror to copy the latest ones.
+pub fn committed_in(
+    cluster: &mut Cluster,
+    group: &Str,
+    partitions: &[TopicPartition],
+    wait: Duration,
+) -> Result<Offsets> {
+    let mut all = cluster.call_coordinators([group.clone()].into(), wait, |link, _| {
+        match fetch_named(link, group, partitions, false) {
+            Err(error) if error_code(&error).is_none() => Err(error),
+            offsets => Ok(vec![(group.clone(), offsets)]),
+        }
+    })?;
+    all.remove(group).expect("it was asked for")
+}
+
 /// Asks a group's coordinator, once, for the committed offsets of some partitions. An offset that
 /// an open transaction may change is a retriable error.
 pub fn committed_at(
     coordinator: &mut Connection,
     group: &Str,
     partitions: &[TopicPartition],
+) -> Result<Offsets> {
+    fetch_named(coordinator, group, partitions, true)
+}
+
+fn fetch_named(
+    coordinator: &mut Connection,
+    group: &Str,
+    partitions: &[TopicPartition],
+    require_stable: bool,
 ) -> Result<Offsets> {
     let topic = |same: &[TopicPartition]| OffsetFetchRequestTopic {
         name: same[0].0.clone(),
@@ -58,7 +84,7 @@ pub fn committed_at(
     let request = OffsetFetchRequest {
         group_id: group.clone(),
         topics: Some(partitions.chunk_by(|a, b| a.0 == b.0).map(topic).collect()),
-        require_stable: true,
+        require_stable,
         ..Default::default()
     };
     let version = coordinator.version::<OffsetFetchRequest>(SEVERAL_GROUPS - 1)?;

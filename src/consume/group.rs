@@ -10,7 +10,7 @@ use crate::interrupt;
 use crate::output::{OutputError, story};
 use anyhow::{Result, ensure};
 use sordini_client::consumer::{GroupMember, MemberState};
-use sordini_client::group_offsets::committed;
+use sordini_client::group_offsets::committed_in;
 use sordini_client::is_disconnected;
 use sordini_client::offsets::{OffsetRange, Start, resolve_available};
 use sordini_client::{BrokerError, Cluster, RETRY_BACKOFF, TopicPartition};
@@ -182,8 +182,11 @@ impl Share {
         // If this fails halfway, the member must not take the remaining partitions for read.
         self.is_in = false;
         let group = self.member.group().clone();
-        let all = committed(&mut self.cluster, [group].into(), self.timeout)?;
-        let all = all.into_values().next().expect("one group was asked for")?;
+        let assigned = self
+            .assigned
+            .iter()
+            .flat_map(|(topic, indexes)| indexes.iter().map(move |index| (topic.clone(), *index)));
+        let all = committed_in(&mut self.cluster, &group, &Vec::from_iter(assigned), self.timeout)?;
         for topic in &self.printer.topics {
             let Some(indexes) = self.assigned.get(&topic.name).filter(|all| !all.is_empty()) else {
                 continue;

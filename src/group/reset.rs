@@ -93,7 +93,13 @@ pub fn run(args: ResetArgs) -> Result<()> {
         }
         (false, _) => {
             let mut all = group_offsets::committed(&mut cluster, [name.clone()].into(), wait)?;
-            let all = all.remove(&name).expect("it was asked for")?.into_iter();
+            let mut all = all.remove(&name).expect("it was asked for")?;
+            if !all.is_empty() {
+                // A mirror's copy of them may be some seconds old.
+                let known = Vec::from_iter(all.keys().cloned());
+                all.extend(group_offsets::committed_in(&mut cluster, &name, &known, wait)?);
+            }
+            let all = all.into_iter();
             all.map(|(partition, committed)| (partition, committed.offset)).collect()
         }
     };
