@@ -1,5 +1,6 @@
 //! Mirrors between real brokers: copying, failures, the cut-over, and what is built on copies.
 
+mod changes;
 mod reverse;
 mod secured;
 mod sources;

@@ -63,7 +63,7 @@ fn grow(
         let words = "the partition count of an internal topic cannot be changed";
         return Err(Refusal::invalid(words));
     }
-    if let Some(why) = admin.metadata().refusal_of_copy(&asked.name) {
+    if let Some(why) = admin.metadata().refusal_of_growth(&asked.name) {
         return Err(Refusal::new(ErrorCode::POLICY_VIOLATION, why));
     }
     let id = topic.id;

@@ -15,6 +15,7 @@ use crate::base::{Call, Need, Needs};
 use crate::group::Groups;
 use crate::group::saved::Saved;
 use crate::metadata::{Metadata, TopicId};
+use crate::mirror::Asker;
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
 use sordini_btree::BTreeSet;
@@ -113,7 +114,7 @@ fn awaits_mirror(
     };
     let topics: BTreeSet<TopicId> = asked.topics.iter().flatten().map(id_of).collect();
     let is_last = ctx.request.stalled_ms >= HOLD_MS;
-    node.awaits_offsets(ctx, &asked.group_id, &topics, is_last)
+    node.awaits_offsets(ctx, &asked.group_id, &topics, Asker::Fetch { is_last })
 }
 
 /// The group of a request that has only one.

@@ -3,14 +3,17 @@
 //! A member gets its partitions with its first heartbeat. One that is told nothing new is answered
 //! at once. Rejected: an incomplete request (INVALID_REQUEST), a group of another type
 //! (GROUP_ID_NOT_FOUND), and a join once groups have used their part of a full disk's reserve
-//! (COORDINATOR_NOT_AVAILABLE).
+//! (COORDINATOR_NOT_AVAILABLE). The first member for a mirrored topic retries until the start
+//! offsets are copied (COORDINATOR_LOAD_IN_PROGRESS).
 
 use super::Stop;
 use super::groups::{JOINS, admit_heartbeat, beat, check_member_id};
 use super::refusal::Refusal;
 use crate::base::{Call, Needs};
+use crate::mirror::Asker;
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
+use sordini_wire::error::ErrorCode;
 use sordini_wire::message::share_group_heartbeat::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
@@ -53,6 +56,13 @@ fn serve(
         () => None,
     };
     wrong.map_or(Ok(()), |why| Err(Refusal::invalid(why)))?;
+    if epoch == JOINS && !node.metadata().mirrors().mirrors.is_empty() {
+        let ids = topics.iter().filter_map(|name| Some(node.metadata().topic(name)?.id)).collect();
+        if node.awaits_offsets(ctx, group, &ids, Asker::ShareJoin) {
+            let why = "the group's start offsets are being copied from a mirror's source";
+            return Err(Refusal::new(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, why));
+        }
+    }
     let client = ctx.request.client.clone();
     let ((done, surplus), need) = node.coordinate(ctx, group, |groups, turn| {
         let done = groups.share_heartbeat(turn, &client, request);

@@ -234,10 +234,11 @@ pub enum Cause {
     Deleted,
     Legacy,
     Unreadable,
+    Oversized,
 }
 
 impl Cause {
-    const ALL: [Cause; 8] = [
+    const ALL: [Cause; 9] = [
         Cause::Diverged,
         Cause::Truncated,
         Cause::Overtaken,
@@ -246,6 +247,7 @@ impl Cause {
         Cause::Deleted,
         Cause::Legacy,
         Cause::Unreadable,
+        Cause::Oversized,
     ];
 
     /// One word for it.
@@ -259,6 +261,7 @@ impl Cause {
             Cause::Deleted => "deleted",
             Cause::Legacy => "legacy",
             Cause::Unreadable => "unreadable",
+            Cause::Oversized => "oversized",
         }
     }
 
@@ -317,6 +320,11 @@ impl std::fmt::Display for Failure {
                 f,
                 "the source's records at offset {at} predate Kafka 0.11. Let them expire, then \
                  run `sordini mirror resume --skip`"
+            ),
+            Cause::Oversized => write!(
+                f,
+                "the source's batch at offset {at} exceeds socket.request.max.bytes. Raise that \
+                 on all nodes here, then run `sordini mirror resume`"
             ),
             Cause::Unreadable => write!(
                 f,

@@ -191,6 +191,9 @@ impl SharePartition {
         if !config.is_dead_letter_queue {
             return Err(format!("lacks {QUEUE_ENABLE}=true"));
         }
+        if !replicas.metadata.mirrors().is_writable(topic.id) {
+            return Err("is read-only, as a mirror's copy or a fenced topic: cut it over".into());
+        }
         let index = self.key.partition.1 as usize % topic.partitions.len();
         let bytes_max = replicas.record_bytes_max().min(config.message_bytes_max as usize);
         let partition = &topic.partitions[index];

@@ -10,7 +10,7 @@ use crate::base::mirror::Phase;
 use crate::metadata::Metadata;
 use crate::share::messages::PartitionKey;
 use sordini_mutant::mutant;
-use sordini_wire::primitive::{Bytes, Str};
+use sordini_wire::primitive::{Bytes, Str, Uuid};
 use sordini_wire::record::group::OffsetCommitValue;
 use sordini_wire::table::UnknownTags;
 
@@ -70,6 +70,14 @@ impl Groups {
         offsets.is_some_and(|all| all.values().any(|one| is_own(one, entry.generation)))
     }
 
+    /// Whether a share group has members here, or has read this topic.
+    pub(crate) fn has_started(&self, group: &str, topic: Uuid) -> bool {
+        self.committed(group).is_some_and(|Saved { share, .. }| {
+            let mut windows = share.windows.range((topic, 0)..=(topic, i32::MAX));
+            !share.members.is_empty() || windows.any(|(_, window)| window.owner != 0)
+        })
+    }
+
     /// Stores the offsets that differ, in the topics to which the group has not moved.
     ///
     /// # Errors
@@ -119,14 +127,11 @@ impl Groups {
         group: &Str,
         mut starts: Vec<(PartitionKey, i64)>,
     ) -> Result<(), &'static str> {
-        if let Some(saved) = self.committed(group).map(|saved| &saved.share) {
-            starts.retain(|(key @ (topic, _), start)| {
-                let mut of_topic = saved.windows.range((*topic, 0)..=(*topic, i32::MAX));
-                saved.members.is_empty()
-                    && of_topic.all(|(_, window)| window.owner == 0)
-                    && saved.windows.get(key).is_none_or(|window| window.start_offset != *start)
-            });
-        }
+        starts.retain(|(key, start)| {
+            let window = self.committed(group).and_then(|saved| saved.share.windows.get(key));
+            window.is_none_or(|window| window.start_offset != *start)
+                && !self.has_started(group, key.0)
+        });
         if starts.is_empty() {
             return Ok(());
         }

@@ -209,6 +209,19 @@ impl Metadata {
         ))
     }
 
+    /// The same for new partitions, which a fenced topic's final offsets would not cover either.
+    pub fn refusal_of_growth(&self, name: &str) -> Option<String> {
+        let fenced = self.mirror_topic(name).filter(|(_, entry)| entry.phase == Phase::Fenced);
+        let why = fenced.map(|(_, entry)| {
+            format!(
+                "the cluster {} has taken {name} over: change it there, or lift the fence with \
+                 `sordini mirror unfence`",
+                entry.mirror
+            )
+        });
+        why.or_else(|| self.refusal_of_copy(name))
+    }
+
     /// The same if these settings change a key that follows the source.
     pub fn refusal_of_settings(&self, resource: &Resource, new: &Settings) -> Option<String> {
         let old = self.configs(resource);

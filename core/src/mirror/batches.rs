@@ -16,14 +16,14 @@ const OFFSET_MAX: i64 = 1 << 62;
 /// The first batch of a response, unless that was cut off.
 pub(super) fn first(records: &Bytes, bytes_max: usize) -> Result<Option<Batch>, Cause> {
     let view = match BatchView::parse(records) {
+        Ok(view) if view.size() > bytes_max => return Err(Cause::Oversized),
         Ok(view) => view,
         Err(BatchError::Empty | BatchError::Partial { .. }) => return Ok(None),
         Err(BatchError::MagicLegacy(_)) => return Err(Cause::Legacy),
         Err(_) => return Err(Cause::Unreadable),
     };
     let attributes = view.attributes();
-    let is_sound = view.size() <= bytes_max
-        && (0..OFFSET_MAX).contains(&view.base_offset())
+    let is_sound = (0..OFFSET_MAX).contains(&view.base_offset())
         && view.last_offset_delta() >= 0
         && (0..=i64::from(view.last_offset_delta()) + 1).contains(&view.records_count().into())
         && attributes.codec().is_ok()
@@ -113,7 +113,7 @@ mod tests {
         assert_eq!(changed(16, 1), Err(Cause::Legacy));
         assert_eq!([changed(0, 0xff), changed(30, 0xff)], [Err(Cause::Unreadable); 2]);
         assert!(first(&bytes.slice(..bytes.len() - 1), usize::MAX).unwrap().is_none());
-        assert!(first(&bytes, bytes.len() - 1).is_err());
+        assert_eq!(first(&bytes, bytes.len() - 1).err(), Some(Cause::Oversized));
         assert!(gap(0, 1 << 44, 0).is_err());
     }
 }

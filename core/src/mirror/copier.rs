@@ -4,7 +4,7 @@
 //! its leader, the last records here are compared with the source's before any other is appended.
 
 use super::{Env, batches};
-use crate::base::mirror::{Cause, Failure};
+use crate::base::mirror::{COPIED_PRODUCER, Cause, Failure};
 use crate::context::Ticket;
 use crate::metadata::TopicId;
 use crate::metadata::mirrors::MirrorTopic;
@@ -91,6 +91,9 @@ pub(super) struct Copier {
 
 impl Copier {
     pub fn new(partition: &Partition, entry: &MirrorTopic) -> Copier {
+        // Of the copied producers, only transactional ones have state. Higher IDs are newer.
+        let known = partition.producers.list().map(|seen| seen.id);
+        let copied: Vec<i64> = known.filter(|id| *id >= COPIED_PRODUCER).collect();
         Copier {
             log: partition.log,
             topic: partition.topic,
@@ -108,7 +111,7 @@ impl Copier {
             failure: None,
             retry_at: Mono::default(),
             problem: String::new(),
-            producers: partition.transactions.open().take(PRODUCERS_MAX).collect(),
+            producers: copied.into_iter().rev().take(PRODUCERS_MAX).collect(),
         }
     }
 
@@ -145,7 +148,8 @@ impl Copier {
 
     /// The source may have changed its log.
     pub fn distrust(&mut self) {
-        if !self.is_unread() && mutant!(W01, true, false) {
+        let has_nothing = self.is_blank && self.is_verified();
+        if !self.is_unread() && !has_nothing && mutant!(W01, true, false) {
             self.check = Check::Due;
         }
     }

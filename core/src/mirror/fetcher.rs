@@ -45,6 +45,11 @@ impl Fetcher {
         self.sharers = nodes;
     }
 
+    /// For how long the throttle lets nothing be fetched, ms.
+    pub fn throttled_ms(&self, now: Mono) -> u64 {
+        self.shared.throttled_until.ms_since(now)
+    }
+
     /// Whether it needs its part of the throttle.
     pub fn take_is_busy(&mut self, now: Mono) -> bool {
         let Shared { fetched_bytes, throttled_until, .. } = self.shared;
@@ -84,7 +89,7 @@ impl Fetcher {
         self.route(env, false);
         let nodes = env.replicas.metadata.nodes().len() as u64;
         let sharers = if self.sharers == 0 { nodes } else { self.sharers.into() }.max(1);
-        self.shared.rate = source.mirror.throttle_bytes.div_ceil(sharers);
+        self.shared.set_rate(env.now(), source.mirror.throttle_bytes.div_ceil(sharers));
         // Each link holds a response, and up to two more wait for their commit.
         let links = (self.links.len() * env.replicas.metadata.mirrors().mirrors.len()).max(1);
         let bytes = env.local.limits.intake_bytes_max / 2 / links as u64;

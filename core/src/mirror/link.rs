@@ -34,6 +34,17 @@ pub(super) struct Shared {
     pub fetched_bytes: u64,
 }
 
+impl Shared {
+    /// What is left of a pause follows the new rate.
+    pub fn set_rate(&mut self, now: Mono, rate: u64) {
+        let owed = u128::from(self.throttled_until.ms_since(now)) * u128::from(self.rate);
+        if std::mem::replace(&mut self.rate, rate) != rate {
+            let ms = owed.checked_div(rate.into()).unwrap_or(0);
+            self.throttled_until = now.after_ms(u64::try_from(ms).unwrap_or(u64::MAX));
+        }
+    }
+}
+
 /// A partition in the session.
 #[derive(Clone, Copy, Debug)]
 struct Slot {
@@ -367,5 +378,21 @@ impl Link {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_higher_throttle_shortens_the_pause_that_a_lower_one_has_imposed() {
+        let now = Mono::default().after_ms(1000);
+        let mut shared =
+            Shared { rate: 10, throttled_until: now.after_ms(8000), ..Shared::default() };
+        shared.set_rate(now, 40);
+        assert_eq!(shared.throttled_until, now.after_ms(2000));
+        shared.set_rate(now, 0);
+        assert_eq!(shared.throttled_until, now);
     }
 }

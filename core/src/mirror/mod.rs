@@ -19,7 +19,7 @@ mod report;
 mod view;
 
 pub(crate) use env::Env;
-pub(crate) use offsets::CopiedGroup;
+pub(crate) use offsets::{Asker, CopiedGroup};
 pub(crate) use port::Port;
 
 use crate::base::mirror::messages::{MirrorMessage, NodeReport};
@@ -178,11 +178,11 @@ impl Mirrors {
         env: &mut Env<'_, '_>,
         mirror: &str,
         group: &str,
-        is_last: bool,
+        asker: Asker,
     ) -> bool {
         self.follow_metadata(env);
         let known = self.all.get_mut(mirror).filter(|one| !one.source.mirror.without.offsets);
-        known.is_some_and(|one| one.offsets.awaits(env, mirror, group, is_last))
+        known.is_some_and(|one| one.offsets.awaits(env, mirror, group, asker))
     }
 
     /// A coordinator could not store a group's offsets.

@@ -2,7 +2,8 @@
 //!
 //! One [`Round`] copies all groups periodically. Another one serves groups that ask for their
 //! offsets here and have not committed yet: their last commits at the source may be only moments
-//! old.
+//! old. A share group waits for the next periodic round instead, because only a list of the groups
+//! tells whether the source serves such groups at all.
 
 mod round;
 
@@ -30,9 +31,19 @@ pub(crate) struct CopiedGroup {
     pub starts: Vec<(PartitionKey, i64)>,
 }
 
+/// A request that depends on a group's offsets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Asker {
+    /// An OffsetFetch. With `is_last` it fails instead of waiting, and its retry will follow.
+    Fetch { is_last: bool },
+    /// A member that joins a share group, and retries likewise.
+    ShareJoin,
+}
+
 /// A group that has asked for its offsets.
 #[derive(Clone, Debug, Default)]
 struct Want {
+    is_share: bool,
     /// A copy must have begun at this time or later.
     since: Mono,
     /// When its last complete copy began.
@@ -54,7 +65,7 @@ struct Covered {
 #[derive(Clone, Debug, Default)]
 pub(super) struct OffsetCopier {
     periodic: Round,
-    /// When it is due, and the state of the mirrors that it saw last.
+    /// When it is due, and the state of the mirrors that it saw last. Another one makes it due soon.
     next: (Mono, Offset),
     running: Option<Covered>,
     covered: Option<Covered>,
@@ -102,7 +113,7 @@ impl OffsetCopier {
         env: &mut Env<'_, '_>,
         mirror: &str,
         group: &str,
-        is_last: bool,
+        asker: Asker,
     ) -> bool {
         let (now, interval_ms) = (env.now(), env.interval_ms(1));
         if self.wants.len() >= WANTS_MAX && !self.wants.contains_key(group) {
@@ -112,6 +123,7 @@ impl OffsetCopier {
         let retried = want.refused.filter(|_| now.ms_since(want.asked) <= interval_ms.max(2000));
         let since = retried.or(env.turn.request.held_since).unwrap_or(now);
         (want.since, want.asked, want.refused) = (want.since.max(since), now, None);
+        want.is_share = asker == Asker::ShareJoin;
         if want.copied >= Some(since) {
             return false;
         }
@@ -124,7 +136,11 @@ impl OffsetCopier {
             }
             return false;
         }
+        let is_last = asker != Asker::Fetch { is_last: false };
         want.refused = retried.or(is_last.then_some(since));
+        if want.is_share && self.periodic.began < since {
+            self.next.1 = Offset(0);
+        }
         env.after_ms(0);
         true
     }
@@ -157,6 +173,8 @@ impl OffsetCopier {
         let divisor = if outcome.is_complete { 1 } else { 5 };
         self.next.0 = covered.began.after_ms(env.interval_ms(divisor)).max(env.after_interval(50));
         if outcome.is_complete {
+            let shares = self.wants.values_mut().filter(|want| want.is_share);
+            shares.for_each(|want| want.copied = Some(covered.began));
             self.covered = Some(covered);
         }
         self.on_outcome(self.periodic.began, outcome);
@@ -210,7 +228,7 @@ impl OffsetCopier {
         self.wants.retain(|_, want| {
             now.ms_since(want.asked) <= kept_ms || periodic.is_some() && want.copied >= periodic
         });
-        let waiting = self.wants.iter().filter(|(_, want)| want.copied < Some(want.since));
+        let waiting = self.wants.iter().filter(|(_, w)| !w.is_share && w.copied < Some(w.since));
         let groups: Vec<Str> = waiting.map(|(group, _)| group.clone()).collect();
         if !groups.is_empty() {
             self.urgent.begin_with(env, source, groups);

@@ -61,6 +61,13 @@ pub(super) fn of_copies(env: &Env<'_, '_>, fetcher: &Fetcher, out: &mut Vec<Topi
         if report.problem.is_empty() && !problem.is_empty() {
             report.problem = format!("partition {}: {problem}", copier.index);
         }
+        let throttled_ms = fetcher.throttled_ms(env.now());
+        if report.problem.is_empty() && throttled_ms > env.interval_ms(1) {
+            report.problem = format!(
+                "the throttle allows no fetch for {} s: raise it with `sordini mirror update`",
+                throttled_ms / 1000
+            );
+        }
         let phase = env.replicas.metadata.mirrors().phase(copier.topic);
         if phase.is_some_and(|phase| phase.is_stopping()) {
             let mut row = row(partition);

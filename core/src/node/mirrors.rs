@@ -6,7 +6,7 @@ use crate::context::{Stage, TurnContext};
 use crate::controller::Drafting;
 use crate::coordinator::Coordinators;
 use crate::metadata::TopicId;
-use crate::mirror::{CopiedGroup, Env, Mirrors};
+use crate::mirror::{Asker, CopiedGroup, Env, Mirrors};
 use crate::seam::Outbox;
 use crate::seam::source::SourceCompletion;
 use bytes::Bytes;
@@ -87,14 +87,13 @@ impl Node {
         mirrors.command(&mut env, command, credentials)
     }
 
-    /// Whether a group's offsets in these topics must be copied before they are shown. With
-    /// `is_last`, the request then fails, and its retry will follow.
+    /// Whether a group's offsets in these topics must be copied before a request is served.
     pub(crate) fn awaits_offsets(
         &mut self,
         ctx: &mut TurnContext<'_>,
         group: &str,
         topics: &BTreeSet<TopicId>,
-        is_last: bool,
+        asker: Asker,
     ) -> bool {
         let Ok(log) = self.coordinators.offsets_log(&self.replicas, group) else { return false };
         let (mirrors, coordinators, mut env) = self.lend_mirrors(ctx);
@@ -103,14 +102,17 @@ impl Node {
         let metadata = &env.replicas.metadata;
         let mirror_of = |id: &TopicId| {
             let entry = metadata.mirrors().topics.get(id).filter(|entry| entry.takes_offsets())?;
-            let has_moved = groups.has_moved(metadata, group, &metadata.topic_by_id(*id)?.name);
+            let has_moved = match asker {
+                Asker::ShareJoin => groups.has_started(group, (*id).into()),
+                _ => groups.has_moved(metadata, group, &metadata.topic_by_id(*id)?.name),
+            };
             (!has_moved).then(|| entry.mirror.clone())
         };
         let names: BTreeSet<String> = topics.iter().filter_map(mirror_of).collect();
         // Each mirror must learn of the request.
         let mut awaits = false;
         for name in names {
-            awaits |= mirrors.awaits_offsets(&mut env, &name, group, is_last);
+            awaits |= mirrors.awaits_offsets(&mut env, &name, group, asker);
         }
         awaits
     }

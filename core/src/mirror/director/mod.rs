@@ -141,8 +141,11 @@ impl Director {
             let config = env.replicas.metadata.topic_config(&env.local.config, &topic.name);
             let retention_ms =
                 if config.cleanup_compact { config.delete_retention_ms } else { u64::MAX };
-            // The stored time only has to be recent as compared to the retention of tombstones.
-            let period_ms = (retention_ms / 4).clamp(env.interval_ms(1), 720 * env.interval_ms(1));
+            // Every minute, or less often so that a second has a few such records at most. The
+            // time must also be recent as compared to the retention of tombstones.
+            let intervals = (metadata.mirrors().topics.len() as u64 / 10).clamp(12, 720);
+            let period_ms =
+                (retention_ms / 4).clamp(env.interval_ms(1), intervals * env.interval_ms(1));
             let synced_ms =
                 self.synced.get(id).map(|at| env.wall() - env.now().ms_since(*at) as i64);
             let new = progressed(entry, &summary, synced_ms, period_ms);
