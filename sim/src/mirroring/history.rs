@@ -41,6 +41,8 @@ pub(super) struct History {
     pub home: Side,
     /// Whether a cut-over is near, so that some clients move early and nothing is deleted.
     pub is_moving: bool,
+    /// Whether the old cluster has begun to copy from the new one.
+    pub is_reversed: bool,
     /// Whether the clients are to finish, and how many producers have not.
     pub is_over: bool,
     pub producers: u32,

@@ -23,6 +23,7 @@ struct Operator<'p, 'w> {
     side: Side,
     /// The copies that are tiered.
     tiered: BTreeSet<[u8; 16]>,
+    has_paused: bool,
 }
 
 fn failure(what: String) -> Failure {
@@ -31,7 +32,8 @@ fn failure(what: String) -> Failure {
 
 pub(super) async fn operate(client: Client<'_, '_>) -> Result<(), Failure> {
     let (story, span) = client.with(|pair| (pair.story.clone(), pair.new.scenario.span));
-    let mut operator = Operator { client, story, side: Side::New, tiered: BTreeSet::new() };
+    let mut operator =
+        Operator { client, story, side: Side::New, tiered: BTreeSet::new(), has_paused: false };
     for (topic, partitions) in [(PLAIN, 2), (TABLE.0, 1), (LEDGERS[0].0, 1), (LEDGERS[1].0, 1)] {
         admin::create_topic(&mut operator.client, topic, partitions).await;
     }
@@ -101,6 +103,11 @@ impl Operator<'_, '_> {
         self.run(MirrorCommand::Start { name: NAME.into(), patterns }).await.map(drop)
     }
 
+    async fn resume(&mut self) -> Result<(), Failure> {
+        let (name, patterns) = (NAME.into(), Vec::new());
+        self.run(MirrorCommand::Resume { name, patterns, skips: false }).await.map(drop)
+    }
+
     /// The mirror's status, after the remedies that it calls for.
     async fn look(&mut self, awaited: &str) -> Result<MirrorStatus, Failure> {
         let status = loop {
@@ -120,6 +127,10 @@ impl Operator<'_, '_> {
         }
         for topic in status.topics.iter().filter(|topic| topic.phase == Phase::Mirroring) {
             self.remedy(topic).await?;
+        }
+        // A repeated Pause can arrive after its Resume.
+        if self.has_paused && status.topics.iter().any(|topic| topic.phase == Phase::Paused) {
+            self.resume().await?;
         }
         let troubled = status
             .topics
@@ -215,12 +226,8 @@ impl Operator<'_, '_> {
                         .await?;
                     let pause_ms = [50, 50, 400, 1500][self.client.below(4) as usize];
                     self.client.sleep(pause_ms).await;
-                    self.run(MirrorCommand::Resume {
-                        name: NAME.into(),
-                        patterns: Vec::new(),
-                        skips: false,
-                    })
-                    .await?;
+                    self.has_paused = true;
+                    self.resume().await?;
                     continue;
                 }
                 5..8 if self.story.is_kafka => {
@@ -383,6 +390,7 @@ impl Operator<'_, '_> {
         let status = self.wait("the final offsets", |_, status| status.has_final_offsets).await?;
         self.run(MirrorCommand::Release { name: NAME.into(), patterns: Vec::new() }).await?;
         self.side = Side::Old;
+        self.client.pair().history.is_reversed = true;
         self.create().await?;
         self.wait("the way back", |_, status| status.cluster_id.is_some()).await?;
         let ends = |topic: &TopicStatus| {
