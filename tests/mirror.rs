@@ -146,7 +146,10 @@ fn an_overtaking_or_recreated_source_fails_the_partition_and_keeps_the_copy() {
     old.put("orders", 0..30);
     let cause = |topic| new.mirrored(topic)["failures"][0]["cause"].clone();
     until("the failures", || cause("clicks") == "overtaken" && cause("orders") == "recreated");
-    has(&new.ok("mirror describe old"), &["clicks-0 has failed", "resume --skip", "another ID"]);
+    has(
+        &new.ok("mirror describe old"),
+        &["clicks-0 has failed", "resume old clicks --skip", "another ID"],
+    );
     has(&page(&new.broker), &["sordini_mirror_topics{mirror=\"old\",state=\"failed\"} 2"]);
     has(&new.refused("mirror start old --wait"), &["incomplete: clicks-0 has failed"]);
     has(&new.refused("mirror delete old"), &["still read-only copies"]);
@@ -168,6 +171,14 @@ fn a_copy_takes_only_local_changes_and_its_mirror_needs_acls() {
     }
     new.ok("topic alter orders --set min.insync.replicas=1");
     assert_eq!(new.records("orders").len(), 10);
+
+    new.ok("mirror start old mistyped");
+    for pattern in ["mistyped", ".*"] {
+        new.ok(&format!("mirror update old --remove-pattern {pattern}"));
+    }
+    has(&new.refused("mirror update old --remove-pattern .*"), &["has no pattern"]);
+    assert_eq!(new.mirrors()["mirrors"][0]["patterns"], json!([]));
+    assert_eq!(new.mirrored("orders")["state"], "mirroring");
 
     // A resource's first ACL locks out everything else.
     new.ok("acl add alice read --topic orders");
@@ -191,6 +202,18 @@ fn a_group_that_moves_at_once_continues_at_its_last_commit() {
 }
 
 #[test]
+fn a_stop_does_not_claim_offsets_that_the_source_has_denied() {
+    let dir = scratch();
+    let open = ["--set", AUTHORIZER, "--set", "allow.everyone.if.no.acl.found=true"];
+    let (old, new) = pair(dir.path(), [&open, &[]]);
+    old.ok("group reset secret --topic orders --to 1 --execute");
+    old.ok("acl add alice read --group secret");
+    let out = new.run("mirror stop old --yes", "");
+    assert_eq!(out.status.code(), Some(3), "{}", text(&out.stderr));
+    has(&text(&out.stderr), &["1 group (secret) are not copied"]);
+}
+
+#[test]
 fn a_stop_that_cannot_finish_is_undone_and_a_killed_one_is_followed() {
     let dir = scratch();
     let (old, new) = pair(dir.path(), [&[], &[]]);
@@ -205,7 +228,7 @@ fn a_stop_that_cannot_finish_is_undone_and_a_killed_one_is_followed() {
         said = new.refused("mirror stop old --yes --timeout 1s");
         said.contains("was undone")
     });
-    has(&said, &["open transaction", "takes writes as before"]);
+    has(&said, &["open transaction", "left no fence"]);
     old.put("orders", 10..12);
 
     let stop = format!("mirror stop old --yes --timeout 600 -b {}", new.broker.addr);

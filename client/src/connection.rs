@@ -413,6 +413,16 @@ impl std::fmt::Display for Disconnected {
 
 impl std::error::Error for Disconnected {}
 
+/// The context of a [`Disconnected`] error if the broker was silent.
+#[derive(Debug)]
+pub struct TimedOut(String);
+
+impl std::fmt::Display for TimedOut {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
 /// Whether an error is a network failure, so that reconnecting may help.
 pub fn is_disconnected(error: &anyhow::Error) -> bool {
     error.chain().any(|e| e.is::<Disconnected>() || e.is::<io::Error>())
@@ -432,7 +442,8 @@ fn lost(error: io::Error, wait: Duration) -> anyhow::Error {
         }
         io::ErrorKind::UnexpectedEof => "the broker closed the connection".to_owned(),
         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
-            format!("the request timed out after {:.0} s", wait.as_secs_f64())
+            let text = format!("the request timed out after {:.0} s", wait.as_secs_f64());
+            return anyhow!(Disconnected).context(TimedOut(text));
         }
         io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {
             "the broker reset the connection".to_owned()

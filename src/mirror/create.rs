@@ -1,11 +1,11 @@
 //! `sordini mirror create` and `update`.
 
-use super::session::Session;
+use super::session::{Patterns, Session, topics};
 use super::source::{Source, addresses, await_source};
 use crate::cli::BrokerArg;
 use crate::connect::Bootstrap;
 use crate::output::{print, story, visible};
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::{Args, ValueEnum};
 use sordini_client::admin::mirror::{MirrorCommand, MirrorStatus, Without};
 use std::path::PathBuf;
@@ -24,7 +24,8 @@ cut-over also Alter on the cluster.";
 pub const UPDATE_EXAMPLES: &str = "\
 Examples:
   sordini mirror update old --source-config client.properties    a new password or certificate
-  sordini mirror update old --throttle 0                         no throttle";
+  sordini mirror update old --throttle 0                         no throttle
+  sordini mirror update old --remove-pattern 'logs.*'            then delete the unwanted copies";
 
 /// The options that both commands have.
 #[derive(Args, Debug)]
@@ -64,6 +65,9 @@ pub struct CreateArgs {
 pub struct UpdateArgs {
     #[command(flatten)]
     source: SourceArgs,
+    /// Pick up no more topics for this pattern of `start`; their copies stay. May be repeated
+    #[arg(long, value_name = "PATTERN")]
+    remove_pattern: Vec<String>,
     #[command(flatten)]
     broker: BrokerArg,
 }
@@ -112,7 +116,10 @@ pub fn update(args: &UpdateArgs) -> Result<()> {
     let has_file = source_config.is_some();
     let source = Source::read(source.as_ref(), source_config.as_deref())?;
     let is_new = source.brokers.is_some() || has_file;
-    ensure!(is_new || throttle.is_some(), "give --source, --source-config or --throttle");
+    ensure!(
+        is_new || throttle.is_some() || !args.remove_pattern.is_empty(),
+        "give --source, --source-config, --throttle or --remove-pattern"
+    );
     let mut session = Session::open(&args.broker)?;
     let before = session.status(name)?;
     ensure!(
@@ -122,6 +129,9 @@ pub fn update(args: &UpdateArgs) -> Result<()> {
     if is_new && !no_probe {
         source.probe(&source.brokers.clone().map_or_else(|| before.source.parse(), Ok)?)?;
     }
+    if !args.remove_pattern.is_empty() {
+        remove_patterns(&mut session, &before, &args.remove_pattern)?;
+    }
     let (address, throttle_bytes) = (source.brokers.as_ref().map(addresses), *throttle);
     let update = MirrorCommand::Update { name: name.clone(), source: address, throttle_bytes };
     session.ask(&update, source.properties.as_ref())?;
@@ -130,6 +140,25 @@ pub fn update(args: &UpdateArgs) -> Result<()> {
         eprintln!("sordini: warning: the mirror is paused, so it may not have tried the source");
     }
     Ok(print(&format!("updated the mirror {name} of {}\n", reached(&status)))?)
+}
+
+fn remove_patterns(session: &mut Session, status: &MirrorStatus, removed: &[String]) -> Result<()> {
+    let (name, selector) = (&status.name, Patterns::new(removed)?);
+    if let Some(other) = removed.iter().find(|pattern| !status.patterns.contains(pattern)) {
+        bail!("the mirror {name} has no pattern {other:?}: it has {:?}", status.patterns);
+    }
+    // The command must match some topic, and it leaves a copy as it is.
+    let copy = status.topics.iter().find(|topic| topic.phase.is_copy());
+    let copy = copy.map(|copy| format!("(?:{})", copy.topic.replace('.', r"\.")));
+    let patterns = removed.iter().cloned().chain(copy).collect();
+    session.run(&MirrorCommand::Release { name: name.clone(), patterns })?;
+    let stopped = status.topics.iter().filter(|t| !t.phase.is_copy() && selector.matches(&t.topic));
+    let stopped = Vec::from_iter(stopped.map(|topic| &topic.topic));
+    if !stopped.is_empty() {
+        let stopped = topics(stopped);
+        eprintln!("sordini: warning: strays and group offsets are no longer read for {stopped}");
+    }
+    Ok(())
 }
 
 fn check(session: &mut Session, name: &str) -> Result<MirrorStatus> {

@@ -1,11 +1,14 @@
 //! `sordini mirror describe`.
 
-use super::session::{Session, no_mirror, seconds, topics};
+use super::session::{Session, named, no_mirror, seconds, topics};
 use crate::cli::BrokerArg;
 use crate::output::{cell, count, json_text, print, size, table, visible};
 use anyhow::{Result, ensure};
 use clap::Args;
-use sordini_client::admin::mirror::{MirrorStatus, Phase, TopicStatus, has_left_fence, json};
+use sordini_client::admin::mirror::{
+    self, Failure, MirrorStatus, Phase, TopicStatus, has_left_fence, json,
+};
+use std::collections::BTreeMap;
 
 pub const EXAMPLES: &str = "\
 Examples:
@@ -135,15 +138,18 @@ fn problems(status: &MirrorStatus) -> Vec<String> {
         all.push(format!("the last cut-over was undone, because {}", status.stop_error));
     }
     all.extend(left_fences(status));
+    let mut delayed: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for TopicStatus { topic, failures, problem, strays, .. } in &status.topics {
         let shown = failures.iter().take(FAILURES_MAX);
-        all.extend(shown.map(|one| format!("{topic}-{} has failed: {one}", one.partition)));
+        all.extend(shown.map(|one| failed(one, &status.name, topic)));
         if let Some(more @ 1..) = failures.len().checked_sub(FAILURES_MAX) {
             all.push(format!("{more} more partitions of {topic} have failed; --json has all"));
         }
         // An unreachable source is the problem of every topic.
         if !problem.is_empty() && status.problem.is_empty() {
-            all.push(format!("{topic}, {problem}"));
+            let of_partition =
+                problem.split_once(": ").filter(|(at, _)| at.starts_with("partition"));
+            delayed.entry(of_partition.map_or(problem, |(_, why)| why)).or_default().push(topic);
         }
         if *strays > 0 {
             all.push(format!(
@@ -153,7 +159,12 @@ fn problems(status: &MirrorStatus) -> Vec<String> {
             ));
         }
     }
+    all.extend(delayed.iter().map(|(why, names)| format!("delayed in {}: {why}", topics(names))));
     all
+}
+
+pub fn failed(failure: &Failure, name: &str, topic: &str) -> String {
+    format!("{topic}-{} has failed: {}", failure.partition, mirror::explain(failure, name, topic))
 }
 
 /// What an undone cut-over has not removed from the source.
@@ -172,9 +183,15 @@ pub fn left_fences(status: &MirrorStatus) -> Option<String> {
 
 /// A list with its heading, or nothing.
 pub fn not_copied(status: &MirrorStatus) -> String {
-    let lines = status.not_copied.iter().map(|note| match note.name.as_str() {
-        "" => format!("  {}s: {}\n", note.kind, visible(&note.why)),
-        name => format!("  {} {}: {}\n", note.kind, visible(name), visible(&note.why)),
+    let mut alike: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    for note in &status.not_copied {
+        let names = alike.entry((&note.kind, visible(&note.why))).or_default();
+        names.extend((!note.name.is_empty()).then(|| visible(&note.name)));
+    }
+    let lines = alike.iter().map(|((kind, why), names)| match names.as_slice() {
+        [] => format!("  {kind}s: {why}\n"),
+        [name] => format!("  {kind} {name}: {why}\n"),
+        names => format!("  {}: {why}\n", named(kind, names)),
     });
     let lines: String = lines.collect();
     if lines.is_empty() { lines } else { format!("not copied:\n{lines}") }

@@ -30,7 +30,7 @@ pub enum MirrorCommands {
     /// Name a source cluster, and check that the nodes can use it
     #[command(after_help = create::CREATE_EXAMPLES)]
     Create(create::CreateArgs),
-    /// Change the address, the credentials or the throttle of a mirror
+    /// Change the address, the credentials, the throttle or the patterns of a mirror
     #[command(after_help = create::UPDATE_EXAMPLES)]
     Update(create::UpdateArgs),
     /// Copy the topics that match, now and whenever the source gets new ones

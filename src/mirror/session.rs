@@ -127,6 +127,7 @@ pub struct Patterns(RegexSet);
 
 impl Patterns {
     pub fn new(patterns: &[String]) -> Result<Patterns> {
+        ensure!(patterns.iter().all(|one| !one.is_empty()), "an empty pattern matches no topic");
         let whole = patterns.iter().map(|pattern| format!(r"\A(?:{pattern})\z"));
         let set = RegexSetBuilder::new(whole).unicode(false).build().map_err(|error| {
             let error = error.to_string();
@@ -143,8 +144,13 @@ impl Patterns {
 
 /// "2 topics (a, b)".
 pub fn topics(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    named("topic", names)
+}
+
+/// The same for anything else.
+pub fn named(kind: &str, names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     let all: Vec<String> = names.into_iter().map(|name| visible(name.as_ref())).collect();
-    let number = count(all.len() as u64, "topic");
+    let number = count(all.len() as u64, kind);
     match all.len() {
         0 => number,
         1..=NAMED_MAX => format!("{number} ({})", all.join(", ")),

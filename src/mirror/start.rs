@@ -1,6 +1,6 @@
 //! `sordini mirror start`.
 
-use super::describe::not_copied;
+use super::describe::{failed, not_copied};
 use super::manage::Selection;
 use super::session::{Notice, Patterns, Session, topics};
 use super::source::await_source;
@@ -94,7 +94,7 @@ fn await_first_copy(
         return Ok(());
     };
     let why = match failures.first() {
-        Some(failure) => format!("{topic}-{} has failed: {failure}", failure.partition),
+        Some(failure) => failed(failure, name, topic),
         None => format!("{topic} is paused"),
     };
     bail!("the first copy is incomplete: {}", visible(&why))

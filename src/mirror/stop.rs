@@ -2,9 +2,9 @@
 //!
 //! The controller runs a cut-over to its end, so this command may be killed and run again.
 
-use super::describe::left_fences;
+use super::describe::{left_fences, not_copied};
 use super::manage::Selection;
-use super::session::{Notice, Patterns, Session, seconds, topics};
+use super::session::{Notice, Patterns, Session, named, seconds, topics};
 use crate::confirm::Confirm;
 use crate::output::{Progress, complete, count, json_text, print, remark, table, visible};
 use anyhow::{Result, bail, ensure};
@@ -159,7 +159,7 @@ fn explain(plan: &[PlannedTopic], status: &MirrorStatus, is_forced: bool) -> Str
         "records that are not copied yet will be missing, and open transactions are aborted. The \
          source is not fenced: keep producers away from it if it returns",
     );
-    text
+    text + &not_copied(status)
 }
 
 /// Waits until these topics take writes.
@@ -192,7 +192,7 @@ fn follow(session: &mut Session, name: &str, members: &BTreeSet<String>) -> Resu
     );
     let why = visible(&status.stop_error);
     let status = session.until(name, AFTERMATH, |status| left_fences(status).is_none())?;
-    let fence = left_fences(&status).unwrap_or("the source takes writes as before".into());
+    let fence = left_fences(&status).unwrap_or("it has left no fence on the source".into());
     bail!("the cut-over was undone, because {why}\nThe topics are still copies, and {fence}")
 }
 
@@ -212,9 +212,13 @@ fn report(
     text.extend(pause_ms.map(|ms| format!("writes paused for {}\n", seconds(ms))));
     remark(args.json, &(text + &losses(&forced)))?;
     let wait = if is_clean { AFTERMATH } else { Duration::ZERO };
-    let has_offsets = session.until(name, wait, |s| s.has_final_offsets)?.has_final_offsets;
+    let last = session.until(name, wait, |status| status.has_final_offsets)?;
+    let groups =
+        last.not_copied.iter().filter(|note| note.kind == "group" && !note.name.is_empty());
+    let groups = Vec::from_iter(groups.map(|note| &note.name));
+    let has_offsets = last.has_final_offsets && groups.is_empty();
     if args.json {
-        let topics = Value::from_iter(stopped.iter().map(|topic| json::topic(topic)));
+        let topics = Value::from_iter(stopped.iter().map(|topic| json::topic(name, topic)));
         print(&json_text(json!({
             "executed": true, "plan": planned(plan), "topics": topics, "pause_ms": pause_ms,
             "has_final_offsets": is_clean && has_offsets,
@@ -222,10 +226,11 @@ fn report(
     } else if is_clean && has_offsets && !status.without.offsets {
         print("the groups' offsets are copied\n")?;
     }
-    let late = format!(
-        "the last copy of the groups' offsets is not complete; it is retried, and `sordini mirror \
-         describe {name}` shows its age"
-    );
+    let late = match groups.is_empty() {
+        true => "the last copy of the groups' offsets is not complete".into(),
+        false => format!("the offsets of {} are not copied", named("group", &groups)),
+    };
+    let late = format!("{late}. That is retried; see `sordini mirror describe {name}`");
     complete(Vec::from_iter((is_clean && !has_offsets).then_some(late)))
 }
 

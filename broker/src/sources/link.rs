@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Error, Result, anyhow, bail};
 use sordini_client::admin::mirror::SourceProperties;
-use sordini_client::connection::RawConnection;
+use sordini_client::connection::{RawConnection, TimedOut};
 use sordini_client::{Address, AuthenticationFailed, Security, error_chain, is_disconnected};
 use sordini_core::api;
 use sordini_core::seam::Hidden;
@@ -71,7 +71,7 @@ impl Link {
                 self.has_responded = false;
                 let address: Address = call.address.parse()?;
                 let opened = RawConnection::open(&address, &self.security, wait);
-                opened.map_err(|error| explain(error, &address))?
+                opened.map_err(|error| explain(error, &address, wait))?
             }
         };
         Ok(self.connection.insert(connection))
@@ -94,7 +94,7 @@ fn check_version(connection: &RawConnection, call: &SourceCall) -> Result<()> {
 }
 
 /// The client's own remedies name the options of commands.
-fn explain(error: Error, address: &Address) -> Error {
+fn explain(error: Error, address: &Address, wait: Duration) -> Error {
     if error.is::<AuthenticationFailed>() {
         return anyhow!("{}; give other credentials with {UPDATE}", error_chain(&error));
     }
@@ -102,6 +102,10 @@ fn explain(error: Error, address: &Address) -> Error {
         Some(kind @ (ErrorKind::ConnectionRefused | ErrorKind::TimedOut)) => anyhow!(
             "cannot connect to {address}: {kind}; check that the source runs, and that this \
              cluster's nodes can reach its advertised listeners"
+        ),
+        None if error.is::<TimedOut>() => anyhow!(
+            "{address} accepts connections, but has not responded for {} s; check that it runs",
+            wait.as_secs()
         ),
         _ => error,
     }

@@ -43,7 +43,10 @@ fn summary(mirror: &MirrorStatus) -> Value {
 
 fn row(mirror: &MirrorStatus, topic: &TopicStatus) -> Value {
     let failures = topic.failures.iter().take(FAILURES_MAX);
-    let failures = failures.map(|failure| format!("Partition {}: {failure}", failure.partition));
+    let failures = failures.map(|failure| {
+        let why = mirror::explain(failure, &mirror.name, &topic.topic);
+        format!("Partition {}: {why}", failure.partition)
+    });
     let is_copy = topic.phase.is_copy();
     json!({
         "mirror": mirror.name, "topic": topic.topic, "state": topic.state(), "copy": is_copy,

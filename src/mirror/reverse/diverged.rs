@@ -31,9 +31,9 @@ const TAKING: [(&str, &str); 3] = [
     ("message.timestamp.before.max.ms", "9223372036854775807"),
 ];
 
-/// The topic that gets the records of this one.
+/// The topic that gets the records of this one. A name has at most 249 characters.
 pub fn name_for(topic: &str) -> String {
-    format!("{topic}.diverged")
+    format!("{topic:.240}.diverged")
 }
 
 /// Saves the committed records at these offsets of a fenced topic, and returns their number.

@@ -61,16 +61,17 @@ pub fn run(pair: &mut Pair, args: &ReverseArgs, stopped: &[TopicStatus]) -> Resu
         back.connect(pair)?;
         let live = plan.iter().filter(|(_, a)| matches!(a, Action::Adopt | Action::Replace(..)));
         let live = Vec::from_iter(live.map(|(topic, _)| topic.topic.clone()));
-        fence(&mut pair.there, &live, &pair.here_id)?;
+        let unfinished = |error| back.unfinished(&error);
+        fence(&mut pair.there, &live, &pair.here_id).map_err(unfinished)?;
         // Producers there may have written until now.
-        let shown = std::mem::replace(&mut plan, make_plan(pair, stopped, &theirs)?);
+        let shown =
+            std::mem::replace(&mut plan, make_plan(pair, stopped, &theirs).map_err(unfinished)?);
         if plan.iter().zip(&shown).all(|(a, b)| discriminant(&a.1) == discriminant(&b.1)) {
             break;
         }
         args.say("the old cluster has changed meanwhile, and is fenced now\n")?;
     }
-    let done = carry_out(pair, args, &back, &plan)
-        .map_err(|error| anyhow!("{}\nRun this command again to continue", story(&error)))?;
+    let done = carry_out(pair, args, &back, &plan).map_err(|error| back.unfinished(&error))?;
     args.finish(as_json(&plan), Some(&done))
 }
 
@@ -133,6 +134,15 @@ impl Back {
             self.name
         );
         Ok(())
+    }
+
+    fn unfinished(&self, error: &anyhow::Error) -> anyhow::Error {
+        anyhow!(
+            "{}\nThe old cluster has the mirror {} now, and its topics are fenced. Delete none of \
+             them; run this command again to continue",
+            story(error),
+            self.name
+        )
     }
 
     fn start(&self, pair: &mut Pair, patterns: &[String]) -> Result<()> {
@@ -234,7 +244,13 @@ fn explain(plan: &Plan<'_>) -> String {
         };
         vec![status.topic.clone(), change]
     };
-    table(&["topic", "change on the old cluster"], &Vec::from_iter(plan.iter().map(row)))
+    let rows = Vec::from_iter(plan.iter().map(row));
+    let mut text = table(&["topic", "change on the old cluster"], &rows);
+    if plan.iter().any(|(_, action)| matches!(action, Action::Replace(..))) {
+        text += "A deleted topic loses its groups' offsets there, and its configs for replication \
+                 and tiering.\n";
+    }
+    text
 }
 
 fn as_json(plan: &Plan<'_>) -> Value {

@@ -29,7 +29,7 @@ pub fn overview(overview: &MirrorOverview) -> Value {
 /// A mirror with its topics.
 pub fn mirror(status: &MirrorStatus) -> Value {
     let mut json = summary(status);
-    json["topics"] = status.topics.iter().map(topic).collect();
+    json["topics"] = status.topics.iter().map(|one| topic(&status.name, one)).collect();
     json
 }
 
@@ -61,9 +61,9 @@ pub fn summary(status: &MirrorStatus) -> Value {
 }
 
 /// A topic of a mirror.
-pub fn topic(status: &TopicStatus) -> Value {
+pub fn topic(mirror: &str, status: &TopicStatus) -> Value {
     let failure = |one: &Failure| {
-        let (cause, message) = (one.cause.name(), one.to_string());
+        let (cause, message) = (one.cause.name(), super::explain(one, mirror, &status.topic));
         json!({ "partition": one.partition, "cause": cause, "message": message })
     };
     let at_stop = |(partition, one): (usize, &Final)| {
