@@ -3,7 +3,7 @@
 parts:
   assumptions  the behaviour of Kafka that mirrors rely on
   rights       the ACLs that the mirror's principal needs
-  failures     an undone stop, stray records, lost topics, and the way back
+  failures     an undone stop, stray records, lost topics and records, and the way back
   migration    live producers, groups and Kafka Streams move, with kill -9 at each step
 """
 

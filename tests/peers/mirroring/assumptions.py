@@ -97,7 +97,7 @@ def denial(source: Source) -> None:
     topic = f"{PREFIX}fenced"
     source.create(topic, 1)
     committing, aborting = (
-        source.open_transaction(f"{PREFIX}{name}", Message(topic, 0, b"", name.encode()))
+        source.open_transaction(APP, f"{PREFIX}{name}", Message(topic, 0, b"", name.encode()))
         for name in ("committed", "aborted")
     )
     source.add_acls([fence(topic)])

@@ -1,5 +1,6 @@
 """Producers and consumer groups that begin on Kafka and end on Sordini."""
 
+import logging
 import random
 import threading
 import time
@@ -15,6 +16,9 @@ from .steps import PATIENCE, expect, until
 
 DENIED = kafka.KafkaError.TOPIC_AUTHORIZATION_FAILED
 ABORT_SHARE = 0.2
+# librdkafka logs a fatal error at any log level, and the fence can cause one.
+SILENT = {"logger": logging.getLogger("librdkafka")}
+SILENT["logger"].disabled = True
 # Seconds between two rounds of a producer. The short ones are for measuring a pause.
 SLOW, FAST = 0.4, 0.05
 
@@ -152,7 +156,7 @@ class Transactor(Writer):
 
     def config(self) -> Config:
         timeout = {"transaction.timeout.ms": 900_000}
-        return {"transactional.id": self.name, "compression.type": "zstd", **timeout}
+        return {"transactional.id": self.name, "compression.type": "zstd", **timeout, **SILENT}
 
     def connect(self, side: Side) -> None:
         super().connect(side)

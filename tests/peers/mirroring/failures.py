@@ -1,15 +1,20 @@
 """What can go wrong at the source, and the way back to it."""
 
+import os
+
+import confluent_kafka as kafka
+
 from . import audit
-from .side import Message, fence
+from .side import Message
 from .source import APP, Source, acls_of_app, acls_of_mirror
-from .steps import expect, expect_equal, say, until
+from .steps import eventually, expect, expect_equal, say, until
 from .target import Target
 
 USER, PREFIX = "careful", "risk."
 UNDONE, STRAY, BACK = (f"{PREFIX}{name}" for name in ("undone", "stray", "back"))
 # By the cause of its failure.
 LOST = {cause: f"{PREFIX}{cause}" for cause in ("recreated", "deleted", "overtaken")}
+CUT = {cause: f"{PREFIX}{cause}" for cause in ("truncated", "diverged")}
 RECORDS = 20
 
 
@@ -17,9 +22,18 @@ def numbers(first: int) -> list[str]:
     return [str(number) for number in range(first, first + RECORDS)]
 
 
+def await_failures(target: Target, topics: dict[str, str]) -> None:
+    def check() -> None:
+        copies = [copy for name, copy in target.copies(PREFIX).items() if name in topics.values()]
+        found = {one["cause"]: copy["topic"] for copy in copies for one in copy["failures"]}
+        expect_equal("the failures", found, topics)
+
+    eventually("each has failed with its cause", check)
+
+
 def undone_stop(source: Source, target: Target) -> None:
     before = source.acls()
-    straggler = source.open_transaction(f"{PREFIX}open", Message(UNDONE, 0, b"", b"open"))
+    straggler = source.open_transaction(APP, f"{PREFIX}open", Message(UNDONE, 0, b"", b"open"))
     said = target.refused("stop", UNDONE, "--yes", "--timeout", "8")
     expect("transaction" in said, f"stop does not name the cause: {said}")
     expect_equal("ACLs that the undone stop has left", source.acls() ^ before, set())
@@ -54,12 +68,7 @@ def lost_topics(source: Source, target: Target) -> None:
         source.write(APP, topic, numbers(100) + numbers(200))
     source.trim(LOST["overtaken"], 0, 2 * RECORDS)
     target.mirror("resume", LOST["overtaken"])
-
-    def causes() -> dict[str, str]:
-        copies = target.copies(PREFIX).items()
-        return {one["cause"]: topic for topic, copy in copies for one in copy["failures"]}
-
-    until("each has failed with its cause", lambda: causes() == LOST, pause=1)
+    await_failures(target, LOST)
     expect_equal("the copies", target.read(LOST.values()), before)
     said = target.refused("stop", LOST["recreated"], "--yes")
     expect("recreated" in said, f"stop does not name the failure: {said}")
@@ -75,14 +84,47 @@ def lost_topics(source: Source, target: Target) -> None:
     say("resume --skip and stop --force are the ways out")
 
 
+def lost_tails(source: Source, target: Target) -> None:
+    """Kafka does not sync, so a power loss can take acknowledged records from all its replicas."""
+    sizes = {file: file.stat().st_size for topic in CUT.values() for file in source.segments(topic)}
+    for topic in CUT.values():
+        source.write(APP, topic, numbers(100))
+    until("both are copied", lambda: all(target.ends(t) == [2 * RECORDS] for t in CUT.values()))
+    before = target.read(CUT.values())
+    target.mirror("pause", CUT["diverged"])
+    source.kill()
+    for file, size in sizes.items():
+        os.truncate(file, size)
+    source.start()
+    expect_equal("the end on Kafka", source.ends(CUT["diverged"]), [RECORDS])
+    source.write(APP, CUT["diverged"], numbers(200) + numbers(300))
+    target.mirror("resume", CUT["diverged"])
+    await_failures(target, CUT)
+    expect_equal("the copies", target.read(CUT.values()), before)
+    say("topics that have lost their tails fail, also if the offsets were used again, and stay")
+
+
 def way_back(source: Source, target: Target) -> None:
-    target.mirror("stop", BACK, "--yes")
+    words, group = ["--source-config", source.config_of("admin"), "--yes"], f"{PREFIX}readers"
+    target.mirror("stop", BACK, UNDONE, "--yes")
+    message = Message(UNDONE, 0, b"", b"in a transaction")
+    target.open_transaction(APP, f"{PREFIX}here", message).commit_transaction()
+    target.write(APP, UNDONE, ["after its marker"])
+    for topic in (UNDONE, STRAY):
+        ends, said = source.ends(topic), target.refused("reverse", topic, *words)
+        expect("MirrorMaker 2" in said, f"reverse names no remedy: {said}")
+        expect_equal("the ends on Kafka", source.ends(topic), ends)
+        target.write(APP, topic, ["still here"])
+    say("reverse refuses a topic with new transactions or stray records, and changes nothing")
+
     target.write(APP, BACK, numbers(RECORDS))
-    target.mirror("reverse", BACK, "--source-config", source.config_of("admin"), "--yes")
+    target.commit(APP, group, kafka.TopicPartition(BACK, 0, RECORDS + 5))
+    target.mirror("reverse", BACK, *words)
+    expect_equal("the group's offsets", source.committed(group), {(BACK, 0): RECORDS + 5})
     expect_equal("the ends", [source.ends(BACK), target.ends(BACK)], [[2 * RECORDS]] * 2)
     audit.compare_records(source, target, [BACK])
-    expect(fence(BACK) not in source.acls(), "Kafka is still fenced")
-    source.write(APP, BACK, ["back on Kafka"])
+    expect_equal("ACLs of the fence", {acl for acl in source.acls() if acl.name == BACK}, set())
+    until("Kafka takes records again", lambda: not source.is_denied(APP, BACK))
     expect(target.is_denied(APP, BACK), "Sordini still takes records")
     say("reverse has given Kafka the new records at their offsets")
 
@@ -92,7 +134,7 @@ def run(source: Source, target: Target) -> None:
     needed = acls_of_app(PREFIX) + acls_of_mirror(USER, PREFIX)
     # Where everyone is allowed, these topics have no ACL at all.
     source.add_acls(acl for acl in needed if acl.kind != "TOPIC" or not source.allows_everyone)
-    for topic in (UNDONE, STRAY, BACK, *LOST.values()):
+    for topic in (UNDONE, STRAY, BACK, *LOST.values(), *CUT.values()):
         source.create(topic, 1)
         source.write(APP, topic, numbers(0))
     target.add_user(APP)
@@ -103,3 +145,4 @@ def run(source: Source, target: Target) -> None:
     stray_record(source, target)
     lost_topics(source, target)
     way_back(source, target)
+    lost_tails(source, target)

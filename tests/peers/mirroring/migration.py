@@ -5,7 +5,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from . import audit, streams
+from . import audit, shares, streams
 from .clients import Writer
 from .side import COMMITTED, UNCOMMITTED, Acl, Message, fence
 from .source import APP, Source, acls_of_app, acls_of_mirror
@@ -60,7 +60,11 @@ class Migration:
         for prefix in [SHOP] if source.allows_everyone else [SHOP, TILL]:
             source.add_acls(acls_of_app(prefix) + acls_of_mirror(USER, prefix))
         source.run("quota", "set", "--user", APP, "producer_byte_rate=50000000")
+        # Kafka throttles the first copy with empty responses.
+        source.run("quota", "set", "--user", USER, "consumer_byte_rate=100000")
         self.load.prepare()
+        if source.is_at_least(4, 2):
+            shares.begin(source)
         self.streams.start(source)
         for client in self.load.clients:
             client.start()
@@ -181,7 +185,7 @@ class Migration:
     def stop_with_kills(self, words: list[str]) -> None:
         """Leaves a node down."""
         source, target = self.source, self.target
-        straggler = source.open_transaction("shop.straggler", STRAGGLER)
+        straggler = source.open_transaction(APP, "shop.straggler", STRAGGLER)
         self.load.payments.acknowledged.append((STRAGGLER, None))
         command = target.command("mirror", "stop", MIRROR, *words)
         with subprocess.Popen(command, stdout=subprocess.DEVNULL) as stop:
@@ -219,6 +223,9 @@ class Migration:
                 f"{group.name} read {group.done[source]} records on Kafka and {group.done[target]} "
                 f"here; {group.uncommitted_repeats} again, after a failed commit"
             )
+        if source.is_at_least(4, 2):
+            count = shares.finish(source, target)
+            say(f"a share group has continued at Kafka's start offset, with {count} repeats")
         payments = [one for one, _ in load.payments.acknowledged if one.topic == streams.INPUT]
         count = streams.check_totals(target, [one.value for one in payments if one.value])
         self.streams.stop()

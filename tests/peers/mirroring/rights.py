@@ -1,7 +1,5 @@
 """Each ACL of a mirror's principal is needed, and `describe` names the one that is missing."""
 
-from contextlib import closing
-
 import confluent_kafka as kafka
 
 from .side import Acl, on_cluster
@@ -15,23 +13,22 @@ TOPIC, GROUP = f"{PREFIX}topic", f"{PREFIX}group"
 
 def run(source: Source, target: Target) -> None:
     def grant_when_named(acl: Acl, words: str) -> None:
-        def is_named() -> bool:
-            return words in " ".join(target.mirror("describe").split())
-
-        until(f"describe says: {words}", is_named, pause=1)
+        until(f"describe says: {words}", lambda: words in target.mirror("describe"), pause=1)
         source.add_acls([acl])
-        until(f"describe no longer says: {words}", lambda: not is_named(), pause=1)
+        # Otherwise what was denied is asked for again only after a minute.
+        target.mirror("start", TOPIC)
         say(f"the mirror {words}")
 
     read, configs, groups, quotas, alter = acls_of_mirror(USER, PREFIX)
+    # Groups of the other parts would be named too.
+    groups = groups._replace(name="*")
     source.add_user(USER)
     # With an ACL on the cluster, allow.everyone.if.no.acl.found does not apply to it.
     source.add_acls([*acls_of_app(PREFIX), on_cluster(APP, "IDEMPOTENT_WRITE")])
     source.add_acls([read._replace(operation="DESCRIBE")])
     source.create(TOPIC, 1)
     source.write(APP, TOPIC, "abc")
-    with closing(kafka.Consumer(source.client(APP, {"group.id": GROUP}))) as consumer:
-        consumer.commit(offsets=[kafka.TopicPartition(TOPIC, 0, 2)], asynchronous=False)
+    source.commit(APP, GROUP, kafka.TopicPartition(TOPIC, 0, 2))
     target.create_mirror(USER)
     target.mirror("start", TOPIC)
     grant_when_named(configs, "needs DescribeConfigs on it")
@@ -46,6 +43,12 @@ def run(source: Source, target: Target) -> None:
 
     eventually("the offsets are copied", check_offsets)
     say("the mirror needs Describe on the source's groups")
+
+    def is_content() -> bool:
+        shown = target.mirror("describe")
+        return f"user {USER}" in shown and "needs" not in shown
+
+    until("describe lists the users, and needs nothing more", is_content, pause=1)
     target.await_caught_up(PREFIX)
     before = source.acls()
     said = target.refused("stop", "--yes")

@@ -186,7 +186,9 @@ class Side:
         # A request for a dead leader is not sent to the next one.
         def ask() -> list[int]:
             found = self.admin.list_offsets(asked, request_timeout=3)
-            return [one.offset for one in results({key: found[key] for key in asked})]
+            offsets = [one.offset for one in results({key: found[key] for key in asked})]
+            expect(min(offsets) >= 0, "a partition has no leader")
+            return offsets
 
         return until(f"{self.name} lists the offsets of {topic}", ask)
 
@@ -198,6 +200,10 @@ class Side:
 
     def trim(self, topic: str, index: int, start: int) -> None:
         results(self.admin.delete_records([kafka.TopicPartition(topic, index, start)]))
+
+    def commit(self, user: str, group: str, *offsets: kafka.TopicPartition) -> None:
+        with closing(kafka.Consumer(self.client(user, {"group.id": group}))) as consumer:
+            consumer.commit(offsets=list(offsets), asynchronous=False)
 
     def committed(self, group: str) -> dict[Partition, int]:
         asked = [kafka.ConsumerGroupTopicPartitions(group)]
@@ -265,3 +271,12 @@ class Side:
                     elif one.error().code() != kafka.KafkaError.GROUP_AUTHORIZATION_FAILED:
                         raise CheckError(f"{self.name} cannot be read: {one.error()}")
         return logs
+
+    def open_transaction(self, user: str, name: str, message: Message) -> kafka.Producer:
+        keys = {"transactional.id": name, "transaction.timeout.ms": 900_000}
+        producer = kafka.Producer(self.client(user, keys))
+        producer.init_transactions()
+        producer.begin_transaction()
+        producer.produce(**message._asdict())
+        producer.flush()
+        return producer

@@ -3,14 +3,13 @@
 import subprocess
 from pathlib import Path
 
-import confluent_kafka as kafka
 from brokers import HERE, metadata
 from confluent_kafka import admin
 from launcher import HOST, Processes, reserve
 from soak.security import MECHANISM, MODULE, secured
 from with_kafka import AUTHORIZER
 
-from .side import PASSWORD, Acl, Message, Side, on_cluster
+from .side import PASSWORD, Acl, Side, on_cluster
 from .steps import say, until
 
 CLUSTER_ID = "AAAAAAAAQACAAAAAAAAAAQ"
@@ -66,6 +65,9 @@ class Source(Side):
         addresses = ",".join(f"{HOST}:{port}" for port in self.ports.values())
         super().__init__("Kafka", addresses, secured(directory / "tls"), program)
 
+    def is_at_least(self, major: int, minor: int) -> bool:
+        return [int(part) for part in self.version.split(".")[:2]] >= [major, minor]
+
     def java(self, *words: str) -> list[str]:
         log4j = f"-Dlog4j2.configurationFile={HERE / 'kafka' / 'log4j2.properties'}"
         return ["java", *JVM, log4j, "-cp", f"{self.jars}/*", *words]
@@ -98,6 +100,9 @@ class Source(Side):
             f"offsets.topic.replication.factor={replicas}",
             f"transaction.state.log.replication.factor={replicas}",
             "transaction.state.log.min.isr=1",
+            f"share.coordinator.state.topic.replication.factor={replicas}",
+            "share.coordinator.state.topic.min.isr=1",
+            "share.coordinator.state.topic.num.partitions=2",
             "offsets.topic.num.partitions=2",
             "transaction.state.log.num.partitions=2",
             "group.initial.rebalance.delay.ms=0",
@@ -117,7 +122,9 @@ class Source(Side):
             words = ["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", self.config(node)]
             subprocess.run(self.java(*words), check=True, capture_output=True, text=True)
         self.start()
-        anonymous = admin.AdminClient({"bootstrap.servers": f"{HOST}:{self.internal[1]}"})
+        anonymous = admin.AdminClient(
+            {"bootstrap.servers": f"{HOST}:{self.internal[1]}", "log_level": 0}
+        )
         for user in ("admin", APP):
             self.add_user(user, anonymous)
 
@@ -136,17 +143,12 @@ class Source(Side):
     def kill(self) -> None:
         self.running.kill(*self.running)
 
+    def segments(self, topic: str) -> list[Path]:
+        """The files of partition 0, on all brokers."""
+        return sorted(self.directory.glob(f"*/{topic}-0/*.log"))
+
     def config_of(self, user: str) -> str:
         """A file for --source-config."""
         file = self.directory / f"{user}.properties"
         file.write_text(self.properties(user))
         return str(file)
-
-    def open_transaction(self, name: str, message: Message) -> kafka.Producer:
-        keys = {"transactional.id": name, "transaction.timeout.ms": 900_000}
-        producer = kafka.Producer(self.client(APP, keys))
-        producer.init_transactions()
-        producer.begin_transaction()
-        producer.produce(**message._asdict())
-        producer.flush()
-        return producer

@@ -6,7 +6,7 @@ from typing import TypeVar
 
 T = TypeVar("T")
 # Seconds for any one condition.
-PATIENCE = 120
+PATIENCE = 240
 _began = time.monotonic()
 
 

@@ -1,7 +1,6 @@
 """The topics and applications that are moved: `shop.*`, and `till.*` with fewer of them."""
 
 import random
-from contextlib import closing
 
 import confluent_kafka as kafka
 
@@ -50,7 +49,7 @@ class Workload:
             Writer("sales", *sides, lambda n: to_each(n, SALES)),
             Transactor("till.cashier", *sides, lambda n: to_each(n, CASH, RECEIPTS)),
         ]
-        protocol = "classic" if source.version.startswith("3.") else "consumer"
+        protocol = "consumer" if source.is_at_least(4, 0) else "classic"
         self.early = Group("shop.billing", *sides, ORDERS, "classic")
         self.late = Group("shop.shipping", *sides, ORDERS, protocol)
         self.clients: list[Client] = [*self.shop, *self.till, self.early, self.late]
@@ -70,11 +69,8 @@ class Workload:
                 one._replace(value=random.randbytes(BACKLOG_BYTES)) for one in to_each(0, ORDERS)
             ]
             self.orders.round(source, large + prices(-1 - number))
-        with closing(kafka.Consumer(source.client(APP, {"group.id": IDLE}))) as consumer:
-            offsets = [
-                kafka.TopicPartition(*place, *value) for place, value in IDLE_OFFSETS.items()
-            ]
-            consumer.commit(offsets=offsets, asynchronous=False)
+        offsets = [kafka.TopicPartition(*place, *value) for place, value in IDLE_OFFSETS.items()]
+        source.commit(APP, IDLE, *offsets)
 
     def freeze_compaction(self) -> None:
         """Waits for gaps. Further compaction would rightly differ between the clusters."""
