@@ -160,7 +160,7 @@ def failover_steps(options: Options) -> list[Step]:
 
 
 def mirror_steps(options: Options) -> list[Step]:
-    each = turns(options, mirror.seconds(options), 3) + TOOLS_START + MIRROR_MAKER
+    each = turns(options, mirror.seconds(options), 4) + TOOLS_START + MIRROR_MAKER
     seconds = KAFKA_START + TURN + len(options.nodes) * each
     step = Step("mirror", seconds, lambda run, _: mirror.measure(run), max(options.nodes))
     return [step] if "mirror" in options.only else []

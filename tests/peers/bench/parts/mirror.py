@@ -24,7 +24,7 @@ from ..results import (
 )
 from ..run import OVERRUN, Run
 from ..sordini import Sordini
-from ..workloads import MEDIUM, MIB, PARTITIONS, SEGMENT_BYTES
+from ..workloads import BULK, LARGE, MIB, PARTITIONS, SEGMENT_BYTES, Load
 from .tools import scale
 
 FULL_BYTES = 1024 * MIB
@@ -76,14 +76,20 @@ def java_consumer(run: Run, backlog: Backlog) -> Sample:
     return Sample({"bytes_per_second": rate * backlog.size / backlog.records}, raw)
 
 
-def producers(run: Run, target: Cluster) -> Sample:
+def produce(run: Run, target: Cluster, load: Load) -> Sample:
     """Like the copy, on a new topic without retention."""
     with client.topic(run, target, PARTITIONS, retention=False) as topic:
-        words, cpu = MEDIUM.arguments(), target.cpu()
-        load = client.bench(run, target, topic, seconds(run.options), *words, lead_in=0)
-        raw = json.loads(run.execute(load))
+        words, each, cpu = load.arguments(), seconds(run.options), target.cpu()
+        command = client.bench(run, target, topic, each, *words, lead_in=each / 2)
+        raw = json.loads(run.execute(command))
         cost = 1e9 * (target.cpu() - cpu) / raw["total_bytes"]
     return Sample({"bytes_per_second": raw["bytes_per_second"], "cpu_per_gb": cost}, raw)
+
+
+def producers(run: Run, target: Cluster) -> Sample:
+    """The faster bulk load."""
+    samples = [produce(run, target, load) for load in BULK]
+    return max(samples, key=lambda sample: sample.values["bytes_per_second"])
 
 
 def watch(
@@ -138,7 +144,7 @@ def compare(run: Run, backlog: Backlog, target: Cluster) -> None:
         run.measure(Measurement("mirror", target.nodes, case, ""), sample)
 
     # The journal grows to its size.
-    producers(run, target)
+    produce(run, target, LARGE)
     for _ in range(run.options.rounds):
         take(OWN_CONSUMER, partial(own_consumer, run, backlog))
         take(PRODUCERS, partial(producers, run, target))
