@@ -65,3 +65,22 @@ fn topics_of_one_transaction_stop_together_after_a_restart_and_do_not_grow_while
     has(&new.ok("mirror stop old orders --yes"), &["payments"]);
     has(&old.refused("topic alter payments --partitions 3"), &["has taken payments over"]);
 }
+
+#[test]
+fn a_fence_of_reverse_that_is_lifted_by_hand_does_not_block_a_later_cut_over() {
+    let dir = scratch();
+    let (old, new) = pair(dir.path(), [&[], &[]]);
+    new.ok("mirror stop old --force --yes");
+    let (mut cluster, transaction) = old.open_transaction("orders");
+    until("the fence", || {
+        new.refused("mirror reverse old --yes --timeout 1s");
+        old.mirrors()["fenced"].to_string().contains("orders")
+    });
+    old.ok("mirror unfence orders");
+    transaction.commit(&mut cluster).expect("it commits");
+    new.ok("mirror delete old");
+    new.ok("topic delete orders");
+    new.mirror(&old);
+    new.ok("mirror stop old --yes");
+    assert_eq!(new.records("orders").len(), 11);
+}

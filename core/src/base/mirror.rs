@@ -66,6 +66,7 @@ pub enum MirrorCommand {
     },
     /// To a source: refuses writes to these topics, and returns their final offsets. `by` is the
     /// ID of the cluster that asks. Its `attempt` rises, so that a late request has no effect.
+    /// An operator's has the attempt 0, and outranks any that was lifted.
     Fence {
         topics: Vec<String>,
         by: String,

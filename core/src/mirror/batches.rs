@@ -86,7 +86,7 @@ mod tests {
 
     fn batch(values: &[&[u8]]) -> Batch {
         let mut builder = BatchBuilder::new(Codec::Gzip).base_offset(10).producer(7, 1, 5);
-        values.iter().for_each(|value| _ = builder.push(1000, None, Some(value), &[]));
+        values.iter().for_each(|value| builder.push(1000, None, Some(value), &[]));
         builder.build_batch()
     }
 

@@ -21,7 +21,6 @@ use serde_json::{Value, json};
 use sordini_client::admin::mirror::{
     Fence, MirrorCommand, MirrorReply, MirrorStatus, Phase, TopicEnds, TopicStatus,
 };
-use sordini_client::time::now_ms;
 use sordini_client::{Brokers, Str, check_code};
 use sordini_core::acl::{ANY, Kind, Operation};
 use sordini_core::metadata::FeatureLevel;
@@ -158,19 +157,12 @@ impl ReverseArgs {
 
 /// Fences topics for the cluster `by`, and waits until their transactions have ended.
 fn fence(session: &mut Session, topics: &[String], by: &str) -> Result<Vec<TopicEnds>> {
-    let (fenced, mut all) = (session.overview()?.fenced, Vec::new());
-    let (old, new): (Vec<_>, Vec<_>) = topics
-        .iter()
-        .cloned()
-        .partition(|topic| fenced.iter().any(|(known, of)| (known, of.as_str()) == (topic, by)));
-    // A new fence must outrank any that was lifted. An old one keeps its number.
-    for (topics, attempt) in [(old, 0), (new, now_ms() as u64)] {
-        for some in topics.chunks(TOPICS_MAX) {
-            let command = MirrorCommand::Fence { topics: some.to_vec(), by: by.into(), attempt };
-            match session.ask(&command, None)? {
-                MirrorReply::Fenced { topics } => all.extend(topics),
-                other => bail!("expected the final offsets, got {other:?}"),
-            }
+    let mut all = Vec::new();
+    for some in topics.chunks(TOPICS_MAX) {
+        let command = MirrorCommand::Fence { topics: some.to_vec(), by: by.into(), attempt: 0 };
+        match session.ask(&command, None)? {
+            MirrorReply::Fenced { topics } => all.extend(topics),
+            other => bail!("expected the final offsets, got {other:?}"),
         }
     }
     Ok(all)

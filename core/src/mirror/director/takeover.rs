@@ -49,6 +49,11 @@ pub(super) fn fence(
             Some((Phase::Fenced, entry)) if entry.mirror != by => {
                 return Err(format!("the cluster {} has taken {name} over", entry.mirror));
             }
+            Some((Phase::Unfenced, entry)) if entry.mirror == by && attempt == 0 => {
+                let fence =
+                    marked(admin, topic, Phase::Fenced, by, entry.attempt.saturating_add(1));
+                records.push(of_topic(topic.id, fence));
+            }
             Some((Phase::Unfenced, entry)) if entry.mirror == by && entry.attempt >= attempt => {
                 return Err(format!("the fence of {name} was lifted"));
             }

@@ -65,7 +65,12 @@ pub(super) fn wanted(
                 continue;
             }
             None if metadata.topic(name).is_some() => {
-                let why = "a topic of this name exists here: delete it to have it copied";
+                let why = match metadata.mirror_topic(name) {
+                    Some((_, entry)) if entry.phase == Phase::Fenced => {
+                        "it is fenced here: `sordini mirror reverse` there makes it a copy"
+                    }
+                    _ => "a topic of this name exists here: delete it to have it copied",
+                };
                 notes.push(Note::new("topic", name, why));
                 continue;
             }
