@@ -42,7 +42,10 @@ pub fn hunt(args: &SwarmArgs) -> Result<(bool, Summary)> {
         bail!("no seed was run: pass a longer --time, or more --seeds");
     }
     let idle = sordini_sim::check::idle(&report.looks, seeds.from >= FIRST_CLUSTER);
-    if report.runs >= CAMPAIGN_RUNS && !idle.is_empty() {
+    // Runs with a mirror have their own checks, and some seeds draw nothing else.
+    let is_ordinary = |seed| draw(seed).mirror.is_none();
+    if report.runs >= CAMPAIGN_RUNS && !idle.is_empty() && (seeds.from..).take(16).any(is_ordinary)
+    {
         failed = true;
         let (checks, runs) = (idle.join(", "), report.runs);
         super::failed(format_args!("harness: {checks} checked nothing in {runs} runs"))?;
