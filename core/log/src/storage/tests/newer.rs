@@ -20,7 +20,7 @@ fn refused(disk: &Mem) -> String {
 
 #[test]
 fn a_section_that_this_program_would_drop_is_refused() {
-    for (name, version, said) in [(99, 0, "section 99"), (1, 7, "section 1 of the checkpoint has")]
+    for (name, version, said) in [(99, 0, "section 99"), (1, 99, "section 1 of the checkpoint has")]
     {
         let mut rig = Rig::booted(Mem::default());
         let log = rig.create("orders-0", 1);
