@@ -20,8 +20,6 @@ def run(source: Source, target: Target) -> None:
         say(f"the mirror {words}")
 
     read, configs, groups, quotas, alter = acls_of_mirror(USER, PREFIX)
-    # Groups of the other parts would be named too.
-    groups = groups._replace(name="*")
     source.add_user(USER)
     # With an ACL on the cluster, allow.everyone.if.no.acl.found does not apply to it.
     source.add_acls([*acls_of_app(PREFIX), on_cluster(APP, "IDEMPOTENT_WRITE")])
@@ -45,8 +43,8 @@ def run(source: Source, target: Target) -> None:
     say("the mirror needs Describe on the source's groups")
 
     def is_content() -> bool:
-        shown = target.mirror("describe")
-        return f"user {USER}" in shown and "needs" not in shown
+        users = {one["name"] for one in target.status()["not_copied"] if one["kind"] == "user"}
+        return USER in users and "needs" not in target.mirror("describe")
 
     until("describe lists the users, and needs nothing more", is_content, pause=1)
     target.await_caught_up(PREFIX)

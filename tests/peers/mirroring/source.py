@@ -45,7 +45,8 @@ def acls_of_mirror(user: str, prefix: str) -> list[Acl]:
     return [
         Acl(user, "READ", "TOPIC", prefix),
         Acl(user, "DESCRIBE_CONFIGS", "TOPIC", prefix),
-        Acl(user, "DESCRIBE", "GROUP", prefix),
+        # `stop` reports each group that it cannot read, since that may consume the topics.
+        Acl(user, "DESCRIBE", "GROUP", "*"),
         on_cluster(user, "DESCRIBE_CONFIGS"),
         on_cluster(user, "ALTER"),
     ]
