@@ -33,6 +33,14 @@ pub trait Disk {
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
     /// Locks a file. Fails with [`ErrorKind::WouldBlock`] if another process is in the way.
     fn lock(&self, path: &Path, kind: Lock) -> io::Result<Guard>;
+    /// Opens a file for reading, with a shared `flock` that keeps a broker from recycling it.
+    fn pin(&self, _path: &Path) -> io::Result<Box<dyn File + Send + Sync>> {
+        Err(ErrorKind::Unsupported.into())
+    }
+    /// The free space of a directory's file system, in bytes.
+    fn free(&self, _dir: &Path) -> io::Result<u64> {
+        Err(ErrorKind::Unsupported.into())
+    }
 }
 
 /// An open file.

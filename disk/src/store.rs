@@ -7,7 +7,8 @@ use crate::files::{Files, Missing, Open};
 use crate::remove::{Removals, Started};
 use crate::transfer::{self, STAGED_BYTES_MIN};
 use crate::{links, os};
-use rustix::fs::{AtFlags, FileType, renameat, statat, unlinkat};
+use rustix::fs::{AtFlags, FileType, FlockOperation, Mode, OFlags};
+use rustix::fs::{flock, openat, renameat, statat, unlinkat};
 use rustix::io::Errno;
 use sordini_log::disk::{
     Data, DirName, DiskError, DiskErrorKind, DiskOk, DiskResult, Done, FileName, LogFile,
@@ -257,7 +258,15 @@ fn recycle(
     if !is_own || matches!(from, FileName::Log(dir, _) if files.is_foreign(dir).map_err(fail)?) {
         return unlink(files, removals, from);
     }
+    // A backup locks the files that it has yet to copy. Ours keeps it away until the rename.
+    let lock = openat(files.root(), source.as_str(), OFlags::RDWR | OFlags::CLOEXEC, Mode::empty());
+    let is_pinned =
+        |file| flock(file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::AGAIN);
+    if lock.as_ref().is_ok_and(is_pinned) {
+        return unlink(files, removals, from);
+    }
     renameat(files.root(), source.as_str(), files.root(), target.as_str()).map_err(fail)?;
+    drop(lock);
     files.forget(to);
     // Only after the rename is it certain that nobody else will open the file by its old name.
     if files.was_in_use(from) { unlink(files, removals, to) } else { Ok(()) }

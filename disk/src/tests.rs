@@ -554,6 +554,20 @@ fn a_symbolic_link_is_listed_with_the_length_of_its_target() {
 }
 
 #[test]
+fn a_file_that_another_process_has_locked_is_not_recycled() {
+    let mut rig = Rig::new(Options::default());
+    let dir = log_dir("t-0", 1);
+    rig.log(&dir);
+    rig.ok(write(segment(&dir, 0), 0, b"being copied", true));
+    let pinned = std::fs::File::open(rig.dir.path().join(segment(&dir, 0).path())).unwrap();
+    pinned.try_lock_shared().unwrap();
+    rig.ok(OpKind::Recycle { from: segment(&dir, 0), to: segment(&dir, 10) });
+    rig.ok(write(segment(&dir, 10), 0, b"new", true));
+    assert_eq!(bytes(rig.ok(read(segment(&dir, 10), 0, 99))), "new");
+    assert_eq!(std::io::read_to_string(pinned).unwrap(), "being copied");
+}
+
+#[test]
 fn a_file_that_is_being_read_or_is_a_symbolic_link_is_not_recycled() {
     let mut rig = Rig::new(Options::default());
     let dir = log_dir("t-0", 1);

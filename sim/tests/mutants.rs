@@ -33,6 +33,7 @@ const BY_CHECK: &[(&str, &str)] = &[
     ("G14", "groups_converge"),
     ("G18", "groups_converge"),
     ("L01", "advances"),
+    ("L06", "remedy_works"),
     ("O31", "advances"),
     ("Q10", "costs_bounded"),
     ("Q11", "costs_bounded"),

@@ -7,6 +7,7 @@ use std::fs::{self, TryLockError};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 
 /// The file system.
 pub struct Files;
@@ -70,6 +71,20 @@ impl Disk for Files {
             ),
         };
         if is_held { Err(ErrorKind::WouldBlock.into()) } else { Ok(Box::new(file)) }
+    }
+
+    fn pin(&self, path: &Path) -> io::Result<Box<dyn File + Send + Sync>> {
+        static LIMIT: Once = Once::new();
+        LIMIT.call_once(|| _ = sordini_disk::raise_open_files_limit());
+        let file = fs::File::open(path)?;
+        // Without the lock it may be recycled, which the copy notices.
+        let _ = file.try_lock_shared();
+        Ok(Box::new(Opened(file)))
+    }
+
+    fn free(&self, dir: &Path) -> io::Result<u64> {
+        let space = rustix::fs::statvfs(dir)?;
+        Ok(space.f_bavail.saturating_mul(space.f_frsize))
     }
 }
 

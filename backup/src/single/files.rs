@@ -2,13 +2,16 @@
 //!
 //! A segment only grows, so what a checkpoint vouches for never changes. One that goes loses its
 //! name first and its bytes afterwards: whoever has read it and still finds the name has read all.
+//! A recreated topic has the same names, so the directory must still be that of the same log.
 
 use super::Known;
+use super::pins::{Pin, Pins};
 use crate::disk::{Disk, File, Mode};
 use crate::owned::{INDEXES, OWNER, segment_of};
 use anyhow::{Context, Result, bail, ensure};
 use sordini_log::checkpoint::SavedLog;
-use sordini_log::{Segment, directory_owner};
+use sordini_log::{LogId, Segment, directory_owner};
+use sordini_mutant::mutant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -55,7 +58,12 @@ pub struct Copy<'a> {
 
 impl Copy<'_> {
     /// Copies what the backup does not have. `tell` hears of every piece.
-    pub fn run(&self, known: &mut Known, tell: &mut dyn FnMut(u64)) -> Result<Copied> {
+    pub fn run(
+        &self,
+        known: &mut Known,
+        pins: &mut Pins,
+        tell: &mut dyn FnMut(u64),
+    ) -> Result<Copied> {
         let (disk, id, owner) = (self.disk, self.log.dir.log, self.to.join(OWNER));
         disk.create_dirs(self.to)?;
         let text = directory_owner::encode(&self.log.dir, &self.log.topic_id);
@@ -71,7 +79,7 @@ impl Copy<'_> {
             if *has == segment.bytes && disk.exists(&path) {
                 continue;
             }
-            match self.segment(segment, *has, tell)? {
+            match self.segment(segment, *has, pins.take(id, segment.name()), tell)? {
                 Copied::Whole => *has = segment.bytes,
                 Copied::Gone => copied = Copied::Gone,
             }
@@ -80,16 +88,29 @@ impl Copy<'_> {
         Ok(copied)
     }
 
-    fn segment(&self, segment: &Segment, has: u64, tell: &mut dyn FnMut(u64)) -> Result<Copied> {
+    fn segment(
+        &self,
+        segment: &Segment,
+        has: u64,
+        pin: Option<Pin>,
+        tell: &mut dyn FnMut(u64),
+    ) -> Result<Copied> {
         let (disk, name) = (self.disk, format!("{}.log", segment.name()));
         let (from, to) = (self.from.join(&name), self.to.join(&name));
-        let source = match disk.open(&from, Mode::Read) {
-            Err(error) if error.kind() == ErrorKind::NotFound && segment.bytes > 0 => {
-                return Ok(Copied::Gone);
+        let opened;
+        let source: &dyn File = match &pin {
+            Some(pin) => &*pin.file,
+            None => {
+                opened = match disk.open(&from, Mode::Read) {
+                    Err(error) if error.kind() == ErrorKind::NotFound => {
+                        return Ok(if segment.bytes > 0 { Copied::Gone } else { Copied::Whole });
+                    }
+                    source => source.with_context(|| format!("cannot open {}", from.display()))?,
+                };
+                &*opened
             }
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Copied::Whole),
-            source => source.with_context(|| format!("cannot open {}", from.display()))?,
         };
+        let is_there_still = || is_current(disk, source, &from, self.log.dir.log);
         let named = || format!("cannot write {}", to.display());
         let mut target = match disk.open(&to, Mode::Update) {
             Err(error) if error.kind() == ErrorKind::NotFound => disk.create(&to)?,
@@ -100,7 +121,7 @@ impl Copy<'_> {
         let is_there = target.read_exact_at(&mut old, front).is_ok();
         let is_same = source.read_exact_at(&mut new, front).is_ok() && old == new;
         if has > segment.bytes || !(is_there && is_same) {
-            if !is_named(disk, &*source, &from) {
+            if !is_there_still() {
                 return Ok(Copied::Gone);
             }
             bail!("{} differs from the previous backup: back up to a new directory", to.display());
@@ -118,36 +139,36 @@ impl Copy<'_> {
         while at < segment.bytes {
             let piece = &mut piece[..PIECE_BYTES.min((segment.bytes - at) as usize)];
             if source.read_exact_at(piece, at).is_err() {
-                ensure!(!is_named(disk, &*source, &from), "cannot read {} at {at}", from.display());
+                ensure!(!is_there_still(), "cannot read {} at {at}", from.display());
                 return Ok(Copied::Gone);
             }
             target.write_at(piece, at).with_context(named)?;
             at += piece.len() as u64;
             tell(at.saturating_sub(has).min(piece.len() as u64));
         }
-        if !is_named(disk, &*source, &from) {
+        let indexes = self.read_indexes(segment);
+        let is_named = is_there_still();
+        if !is_named && !pin.as_ref().is_some_and(Pin::is_removed_intact) {
             return Ok(Copied::Gone);
         }
         target.sync().with_context(named)?;
         if is_shared {
             disk.move_file(&replacement, &to)?;
         }
-        self.beside(segment)?;
+        for (name, bytes) in indexes.iter().filter(|_| is_named) {
+            let new = self.to.join(format!("{name}-new"));
+            disk.write(&new, bytes)?;
+            disk.move_file(&new, &self.to.join(name))?;
+        }
         Ok(Copied::Whole)
     }
 
     /// The files beside a segment. A broker makes them again where they are missing or short, and
     /// that takes time.
-    fn beside(&self, segment: &Segment) -> Result<()> {
-        for kind in INDEXES {
-            let name = format!("{}.{kind}", segment.name());
-            if let Ok(bytes) = self.disk.read(&self.from.join(&name)) {
-                let new = self.to.join(format!("{name}-new"));
-                self.disk.write(&new, &bytes)?;
-                self.disk.move_file(&new, &self.to.join(&name))?;
-            }
-        }
-        Ok(())
+    fn read_indexes(&self, segment: &Segment) -> Vec<(String, Vec<u8>)> {
+        let names = INDEXES.iter().map(|kind| format!("{}.{kind}", segment.name()));
+        let read = |name: String| self.disk.read(&self.from.join(&name)).ok().map(|b| (name, b));
+        names.filter_map(read).collect()
     }
 }
 
@@ -181,7 +202,7 @@ pub fn compare(
             source => source.with_context(|| format!("cannot open {}", from.display()))?,
         };
         let found = last_batches(&*source, segment);
-        if !is_named(disk, &*source, &from) {
+        if !is_current(disk, &*source, &from, log.dir.log) {
             likeness = Likeness::Unknown;
         } else if found.with_context(|| format!("cannot read {}", from.display()))? != kept {
             return Ok(Likeness::Different);
@@ -200,9 +221,11 @@ fn last_batches(file: &dyn File, segment: &Segment) -> io::Result<[Vec<u8>; 2]> 
     Ok([read(segment.unindexed_bytes.into(), HEADERS_BYTES)?, read(PROOF_BYTES, PROOF_BYTES)?])
 }
 
-/// Whether the file still has its name.
-fn is_named(disk: &dyn Disk, file: &dyn File, path: &Path) -> bool {
-    matches!((file.stat(), disk.stat(path)), (Ok(own), Ok(named)) if own.id == named.id)
+/// Whether the file still has its name, in a directory that no other log has taken.
+pub fn is_current(disk: &dyn Disk, file: &dyn File, path: &Path, log: LogId) -> bool {
+    let owner = disk.read(&path.with_file_name(OWNER)).unwrap_or_default();
+    mutant!(E06, directory_owner::log_id(&owner).is_none_or(|owner| owner == log), true)
+        && matches!((file.stat(), disk.stat(path)), (Ok(own), Ok(named)) if own.id == named.id)
 }
 
 /// Removes the files of segments that a log no longer has, and unfinished replacements.

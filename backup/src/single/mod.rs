@@ -3,13 +3,15 @@
 //! A checkpoint says all that a broker knows at one instant, and names files that only grow or go.
 //! So it is enough to have the broker take one, to copy what it names, and then to put it into the
 //! backup: until that is done, the backup says what it said before. Files that go while they are
-//! copied (retention, compaction) are noticed, and the next checkpoint names others.
+//! copied (retention, compaction) are noticed. The next checkpoint names others, and those are kept
+//! open until they are copied.
 //!
 //! The journal is not copied. The backup has one in which nothing was ever written.
 //!
 //! A cluster is backed up over the network instead ([`crate::cluster`]).
 
 mod files;
+mod pins;
 mod places;
 mod tiered;
 
@@ -19,9 +21,11 @@ use crate::resting::{Resting, metadata_of, read_journal};
 use crate::{CHECKPOINT_REQUEST, FORMAT_FILE, LOCK_FILE, owned, workers};
 use anyhow::{Context, Result, bail, ensure};
 use files::{Copied, Copy};
+use pins::Pins;
 use places::Places;
 use sordini_log::checkpoint::{Checkpoint, SavedLog};
 use sordini_log::{GroupSeq, LogDir, LogId, SegmentName};
+use sordini_mutant::mutant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -70,7 +74,13 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
     let (mut copied, mut pass) = (0_u64, 0);
     // The logs that have lost files go first, before the broker can remove more of them.
     let mut volatile = BTreeSet::<LogId>::new();
+    let mut pins = Pins::default();
     let checkpoint = loop {
+        ensure!(
+            pass < PASSES_MAX,
+            "the broker removes files faster than they can be copied, and too few can be kept \
+             open: free space on its disk, raise `ulimit -n`, or back up with --broker"
+        );
         pass += 1;
         let mut checkpoint = next_checkpoint(host, data)?;
         refuse_strangers(&checkpoint, &backup, dir)?;
@@ -78,6 +88,15 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
         let mut is_whole = true;
         for log in &mut checkpoint.logs {
             is_whole &= places.assign(log, data, &mut known)? == Copied::Whole;
+        }
+        let mut order: Vec<_> = checkpoint.logs.iter().zip(&sources).collect();
+        order.retain(|(log, _)| log.made);
+        order.sort_by_key(|(log, _)| !volatile.contains(&log.dir.log));
+        // Files that are removed after this checkpoint are already open for the next one.
+        if mutant!(E05, !volatile.is_empty(), false)
+            && (pins.renew(disk, data, &order, &known) == Copied::Gone || !is_whole)
+        {
+            continue;
         }
         let missing = |log: &SavedLog| -> u64 {
             let known = |name| known.get(&(log.dir.log, name)).copied().unwrap_or(0);
@@ -93,35 +112,33 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
         );
         let made = backup.checkpoint.logs.iter().chain(&checkpoint.logs).filter(|log| log.made);
         owned::note(disk, dir, made.map(|log| log.dir.name.to_string()))?;
-        let mut order: Vec<_> = checkpoint.logs.iter().zip(&sources).collect();
-        order.sort_by_key(|(log, _)| !volatile.contains(&log.dir.log));
         let mut gone = Vec::new();
-        let job = vec![(&mut known, &mut gone, &mut copied)];
-        workers::run(host, job, Total::Bytes(bytes), |host, (known, gone, copied), course| {
-            for &(log, from) in order.iter().filter(|(log, _)| log.made) {
-                let (from, to) = (&data.join(&*from.name), &dir.join(&*log.dir.name));
-                let mut tell = |more| {
-                    *copied += more;
-                    course.done.fetch_add(more, Relaxed);
-                };
-                let copy = Copy { disk: host.disk(), from, to, log };
-                if copy.run(known, &mut tell)? == Copied::Gone {
-                    gone.push(log.dir.log);
+        let job = vec![(&mut known, &mut pins, &mut gone, &mut copied)];
+        workers::run(
+            host,
+            job,
+            Total::Bytes(bytes),
+            |host, (known, pins, gone, copied), course| {
+                for &(log, from) in &order {
+                    let (from, to) = (&data.join(&*from.name), &dir.join(&*log.dir.name));
+                    let mut tell = |more| {
+                        *copied += more;
+                        course.done.fetch_add(more, Relaxed);
+                    };
+                    let copy = Copy { disk: host.disk(), from, to, log };
+                    if copy.run(known, pins, &mut tell)? == Copied::Gone {
+                        gone.push(log.dir.log);
+                    }
                 }
-            }
-            Ok(())
-        })?;
+                Ok(())
+            },
+        )?;
         is_whole &= gone.is_empty();
         volatile.extend(gone);
         // The first may have been under way when this command began, and lack what came before.
         if is_whole && checkpoint.number >= first + 2 {
             break checkpoint;
         }
-        ensure!(
-            pass < PASSES_MAX,
-            "the broker removes files faster than they can be copied: back up with --broker, or \
-             raise retention.ms, retention.bytes or min.compaction.lag.ms"
-        );
     };
     disk.sync(dir)?;
     backup.checkpoint = Checkpoint {

@@ -286,6 +286,16 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Sordini 98035f40",
     },
     Mutant {
+        id: "E05",
+        change: "`backup --data` keeps no file open, so retention outruns it",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
+        id: "E06",
+        change: "`backup --data` copies the files of a recreated topic for the deleted one",
+        known_from: "Sordini 98035f40",
+    },
+    Mutant {
         id: "F01",
         change: "a deleted log's directory gets a name longer than NAME_MAX",
         known_from: "Sordini 119bbe5",
@@ -530,6 +540,11 @@ pub const MUTANTS: &[Mutant] = &[
         id: "L05",
         change: "each batch of a turn gets the whole time for validation on the event loop",
         known_from: "Sordini 98035f40",
+    },
+    Mutant {
+        id: "L06",
+        change: "a node refuses producers for good once its disk has been nearly full",
+        known_from: "planted to test the check of the runbook's remedies",
     },
     Mutant {
         id: "M01",

@@ -399,6 +399,11 @@ impl Platter {
         Some(file.read(0, file.len()))
     }
 
+    /// The number of the file or directory at a path.
+    pub fn inode(&self, path: &str) -> Option<NodeId> {
+        self.names.find(path)
+    }
+
     /// Bytes that can still be taken.
     pub fn free(&self) -> u64 {
         self.capacity.saturating_sub(self.used)

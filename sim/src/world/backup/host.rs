@@ -8,6 +8,7 @@ use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::load::wire;
+use crate::scenario::Tool;
 use crate::store::error;
 use crate::world::audit::CLOSED;
 use crate::world::store::{Store, Trouble};
@@ -37,6 +38,8 @@ pub const LIVE: &str = "/live";
 const PATIENCE: Nanos = 120 * SECOND;
 /// Besides, it may use the network so often: twenty passes that fetch one batch at a time.
 const TRIPS_MAX: u64 = 30_000;
+/// The network trips that a segment of `backup --data` takes.
+const TRIPS_PER_FILE: u64 = 10;
 /// After so long, the operator stops the writers if a backup has lost its hold on compaction.
 const LOADED_MAX: Nanos = 20 * SECOND;
 /// In one run of so many, the brokers are of a release that cannot hold compaction.
@@ -191,8 +194,10 @@ impl<'a> Machine<'a> {
     fn read_live(&self, path: &str) -> io::Result<Live> {
         self.pass(self.below(MS / 4));
         self.files.stat(Path::new("/"))?;
-        let bytes = self.world.borrow().nodes[0].platter.content(path);
-        Ok(Live(bytes.ok_or(ErrorKind::NotFound)?))
+        let platter = &self.world.borrow().nodes[0].platter;
+        let (bytes, inode) =
+            platter.content(path).zip(platter.inode(path)).ok_or(ErrorKind::NotFound)?;
+        Ok(Live { bytes, inode })
     }
 
     fn call<Q: Message, A: Message>(&self, node: i32, request: &Q, version: i16) -> Result<A> {
@@ -399,7 +404,7 @@ impl Disk for Machine<'_> {
             }
             Some(CHECKPOINT_REQUEST) => {
                 self.world.borrow_mut().want_checkpoint(0);
-                Ok(Box::new(Live(Vec::new())))
+                Ok(Box::new(Live::default()))
             }
             Some(_) if mode != Mode::Read => Err(ErrorKind::ReadOnlyFilesystem.into()),
             Some(live) => Ok(Box::new(self.read_live(live)?)),
@@ -411,6 +416,11 @@ impl Disk for Machine<'_> {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        // The backup is on a network file system, while the broker goes on.
+        let scenario = std::sync::Arc::clone(&self.world.borrow().scenario);
+        if scenario.tool == Some(Tool::BackupData) && to.to_string_lossy().ends_with(".index") {
+            self.pass(TRIPS_PER_FILE * scenario.pace.net);
+        }
         self.files.rename(from, to)
     }
 
@@ -432,14 +442,27 @@ impl Disk for Machine<'_> {
             None => self.files.lock(path, kind),
         }
     }
+
+    fn pin(&self, path: &Path) -> io::Result<Box<dyn File + Send + Sync>> {
+        Ok(Box::new(self.read_live(self.live(path).ok_or(ErrorKind::Unsupported)?)?))
+    }
+
+    fn free(&self, _: &Path) -> io::Result<u64> {
+        Ok(self.world.borrow().nodes[0].platter.free())
+    }
 }
 
-/// A file of the running broker, as it was when it was opened.
-struct Live(Vec<u8>);
+/// A file of the running broker, as it was when it was opened. It is never recycled, so it has no
+/// other name when it has lost its own.
+#[derive(Default)]
+struct Live {
+    bytes: Vec<u8>,
+    inode: u64,
+}
 
 impl File for Live {
     fn read_at(&self, bytes: &mut [u8], at: u64) -> io::Result<usize> {
-        Ok(read_at(&self.0, bytes, at))
+        Ok(read_at(&self.bytes, bytes, at))
     }
 
     fn write_at(&self, _: &[u8], _: u64) -> io::Result<()> {
@@ -455,7 +478,7 @@ impl File for Live {
     }
 
     fn stat(&self) -> io::Result<Stat> {
-        Ok(Stat { len: self.0.len() as u64, id: (1, 0), links: 1, ..Stat::default() })
+        Ok(Stat { len: self.bytes.len() as u64, id: (1, self.inode), ..Stat::default() })
     }
 }
 

@@ -302,8 +302,7 @@ impl Trial<'_> {
             let is_outrun = |error: &str| {
                 error.contains("faster than they can be copied")
                     && self.world(|world| {
-                        let may_be =
-                            self.tool == Tool::BackupData || self.machine.may_lack_hold(world);
+                        let may_be = self.tool == Tool::Backup && self.machine.may_lack_hold(world);
                         may_be && audit::removed(world) != removed
                     })
             };
