@@ -38,7 +38,12 @@ impl FirstMarkers {
             (self.0.entry(producer_id).or_insert(first), marker)
         {
             let is_aborted = marker == Marker::Abort;
-            *first = First::Found(PendingMarker { producer_id, producer_epoch, is_aborted });
+            *first = First::Found(PendingMarker {
+                producer_id,
+                producer_epoch,
+                is_aborted,
+                is_open: false,
+            });
         }
     }
 

@@ -173,7 +173,9 @@ impl MetadataRecord {
             | UserSet { .. }
             | UserRemoved { .. } => FeatureLevel::BASE,
             TokenSet { .. } | TokenRemoved { .. } => FeatureLevel::QUEUES,
-            ManifestUpdated { update } if matches!(update.change, Change::Replace { .. }) => {
+            ManifestUpdated { update }
+                if matches!(update.change, Change::Replace { .. } | Change::Markers { .. }) =>
+            {
                 FeatureLevel::STORE_REPAIR
             }
             Custody { .. } => FeatureLevel::CUSTODY,

@@ -79,6 +79,8 @@ pub struct PendingMarker {
     pub producer_epoch: i16,
     /// Its outcome, which was committed before the upload.
     pub is_aborted: bool,
+    /// Whether it has no outcome yet, because the log has lost its end. That needs feature level 4.
+    pub is_open: bool,
 }
 
 /// The remote part of a partition. The chunks cover `start..end`, each offset once.
@@ -128,6 +130,8 @@ pub enum Change {
     Clear { start: Offset },
     /// A merged or repaired chunk, or a gap, takes the place of the chunks with its offsets.
     Replace { chunk: Chunk },
+    /// The transactions within which a truncated manifest ends, or their outcomes.
+    Markers { markers: Vec<PendingMarker> },
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -207,6 +211,7 @@ impl Manifest {
                 is_leader && *start > self.start && (is_current || *start <= self.end)
             }
             Change::Clear { start } => is_leader && is_current && *start >= self.start,
+            Change::Markers { .. } => is_leader && is_current,
             Change::Replace { chunk } => {
                 // It is accepted even if its records have expired, which makes its object garbage.
                 let ends = self.chunks.binary_search_by_key(&chunk.next, |old| old.next).is_ok();
@@ -237,6 +242,7 @@ impl Manifest {
             Change::Start { start } | Change::Clear { start } => self.restart(*start),
             Change::Replace { chunk } if chunk.next <= self.start => {}
             Change::Replace { chunk } => self.replace(*chunk),
+            Change::Markers { markers } => self.markers.clone_from(markers),
         }
         self.changed_at = at;
     }

@@ -15,6 +15,9 @@ use std::ops::Range;
 pub struct Leadership {
     /// The log start offset that a tiered partition proposes for its manifest.
     pub(crate) wanted_start: Offset,
+    /// The transactions with uploaded records that were open before its claim of the manifest: by
+    /// producer, its epoch and their first offset.
+    pub(crate) inherited: BTreeMap<i64, (i16, Offset)>,
     epoch: Epoch,
     /// Transactions that their coordinators have verified for this leader.
     pub joined: Joined,
@@ -79,6 +82,7 @@ impl Partition {
         self.leadership = leads.map(|epoch| {
             Box::new(Leadership {
                 wanted_start: Offset(0),
+                inherited: BTreeMap::new(),
                 epoch,
                 joined: joined.unwrap_or_default(),
                 isr: Isr::default(),

@@ -121,7 +121,12 @@ impl Replicas {
         let manifest =
             self.metadata.manifest(partition.place()).filter(|m| m.end == partition.end());
         for lost in manifest.map(|manifest| manifest.markers.clone()).unwrap_or_default() {
-            let marker = if lost.is_aborted { Marker::Abort } else { Marker::Commit };
+            // Its coordinator decides it.
+            if lost.is_open && self.partition(log).transactions.is_open(lost.producer_id) {
+                continue;
+            }
+            let aborts = lost.is_aborted || lost.is_open;
+            let marker = if aborts { Marker::Abort } else { Marker::Commit };
             let batch = marker.batch(now.wall.0, lost.producer_id, lost.producer_epoch, 0);
             _ = self.append_own(local, now, log, batch.build_batch());
         }

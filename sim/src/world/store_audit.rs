@@ -11,6 +11,7 @@ use crate::check::TIERS;
 use crate::failure::Failure;
 use crate::heap::{MS, SECOND};
 use sordini_btree::BTreeMap;
+use sordini_core::metadata::FeatureLevel;
 use sordini_core::metadata::remote::{CHUNK_PREFIX, ChunkName, Manifest, Owner};
 use sordini_core::seam::store::StoreRequest;
 use sordini_wire::batch::split;
@@ -105,7 +106,11 @@ impl World {
         for (place, manifest) in metadata.manifests() {
             let Some(chunk) = manifest.chunks.last() else { continue };
             let Some(object) = self.store.stored(&chunk.name.key(place)) else { continue };
-            let batches = split(object.slice(..chunk.bytes as usize)).unwrap_or_default();
+            let mut batches = split(object.slice(..chunk.bytes as usize)).unwrap_or_default();
+            // A claim may have truncated it.
+            if metadata.feature_level() >= FeatureLevel::STORE_REPAIR {
+                batches.retain(|batch| batch.next_offset() <= chunk.next.wire());
+            }
             let whole = batches.last().is_some_and(|last| last.next_offset() == chunk.next.wire());
             let transactional = batches.iter().filter(|b| whole && b.attributes().transactional());
             let last: BTreeMap<i64, bool> =

@@ -1,6 +1,7 @@
 //! What the leader of a tiered partition does next. It is derived from the committed manifest each
 //! time, so a proposal may be lost or repeated.
 
+use super::markers::{self, Markers};
 use super::{Output, PROPOSE_AGAIN_MS, Tiering};
 use crate::context::Context;
 use crate::metadata::MetadataRecord;
@@ -28,7 +29,11 @@ impl Tiering {
         if !cx.local.is_clustered() {
             replicas.rewrite_markers(cx.local, cx.turn.now, log);
         }
-        let uploaded = self.uploads.uncommitted(replicas, log);
+        let (is_settled, markers) = match markers::assess(replicas, log) {
+            Markers::Settled => (true, None),
+            Markers::Pending(change) => (false, change),
+        };
+        let uploaded = self.uploads.uncommitted(replicas, log).filter(|_| is_settled);
         let partition = replicas.partitions.get(&log);
         let Some(partition) = partition.filter(|p| p.is_tiered() && p.leads().is_some()) else {
             return;
@@ -51,7 +56,8 @@ impl Tiering {
         }
         let (place, metadata) = (partition.place(), &replicas.metadata);
         let manifest = metadata.manifest(place);
-        let change = next_change(partition, manifest)
+        let change = markers
+            .or_else(|| next_change(partition, manifest))
             .or_else(|| self.follower.next_change(place, manifest?));
         let (epoch, seen) = (partition.epoch().0, metadata.end());
         // Retention under load always has a change, which must not starve the uploads.
@@ -62,6 +68,7 @@ impl Tiering {
             self.unconfirmed.1.get_or_insert(cx.now().after_ms(PROPOSE_AGAIN_MS));
         }
         if partition.has_claimed()
+            && is_settled
             && partition.config.uploads()
             && self.owns_store(replicas, cx.now())
         {

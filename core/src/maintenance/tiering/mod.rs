@@ -7,6 +7,7 @@ mod batch;
 mod custody;
 mod cuts;
 mod leader;
+mod markers;
 mod merge;
 mod pressure;
 mod repair;

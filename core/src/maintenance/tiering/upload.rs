@@ -318,7 +318,12 @@ impl Uploads {
                 reading.writers.remove(&batch.producer_id());
             } else if batch.attributes().transactional() {
                 let (producer_id, producer_epoch) = (batch.producer_id(), batch.producer_epoch());
-                let marker = PendingMarker { producer_id, producer_epoch, is_aborted: false };
+                let marker = PendingMarker {
+                    producer_id,
+                    producer_epoch,
+                    is_aborted: false,
+                    is_open: false,
+                };
                 reading.writers.insert(producer_id, marker);
             }
             reading.builder.push(batch);
@@ -431,6 +436,7 @@ impl Reading {
             aborted.iter().filter(|a| a.marker >= next).map(|a| a.producer_id).collect();
         let marker = |(producer_id, known): (i64, PendingMarker)| PendingMarker {
             is_aborted: known.is_aborted || later.contains(&producer_id),
+            is_open: false,
             ..known
         };
         let markers = self.writers.into_iter().map(marker).collect();

@@ -12,6 +12,9 @@ const ADD: u8 = 1;
 const START: u8 = 2;
 const CLEAR: u8 = 3;
 const REPLACE: u8 = 14;
+const MARKERS: u8 = 15;
+/// The outcome of a marker that has none, after 0 for a commit and 1 for an abort.
+const OPEN: u8 = 2;
 
 pub fn put_owner(out: &mut BytesMut, owner: Owner) {
     [owner.cluster, owner.number, owner.bucket].into_iter().for_each(|n| out.put_u64(n));
@@ -28,6 +31,10 @@ pub fn put_update(out: &mut BytesMut, update: &Update) {
         Change::Replace { chunk } => {
             out.put_u8(REPLACE);
             return put_chunk(out, chunk);
+        }
+        Change::Markers { markers } => {
+            out.put_u8(MARKERS);
+            return put_markers(out, markers);
         }
         Change::Add { chunk, epochs, markers } => {
             out.put_u8(ADD);
@@ -81,7 +88,7 @@ fn put_markers(out: &mut BytesMut, markers: &[PendingMarker]) {
     for marker in markers {
         out.put_i64(marker.producer_id);
         out.put_i16(marker.producer_epoch);
-        out.put_u8(marker.is_aborted.into());
+        out.put_u8(if marker.is_open { OPEN } else { marker.is_aborted.into() });
     }
 }
 
@@ -111,6 +118,7 @@ impl Reader<'_> {
             START => Change::Start { start: self.offset()? },
             CLEAR => Change::Clear { start: self.offset()? },
             REPLACE => Change::Replace { chunk: self.chunk()? },
+            MARKERS => Change::Markers { markers: self.markers()? },
             _ => return Err(self.damaged("kind of update")),
         };
         Ok(Update { place, epoch, seen, change })
@@ -162,11 +170,11 @@ impl Reader<'_> {
     fn markers(&mut self) -> Result<Vec<PendingMarker>, RecordError> {
         let mut markers = Vec::new();
         for _ in 0..self.u32("number of markers")? {
-            markers.push(PendingMarker {
-                producer_id: self.i64("producer ID")?,
-                producer_epoch: self.u16("producer epoch")? as i16,
-                is_aborted: self.u8("outcome")? != 0,
-            });
+            let producer_id = self.i64("producer ID")?;
+            let (producer_epoch, outcome) =
+                (self.u16("producer epoch")? as i16, self.u8("outcome")?);
+            let (is_aborted, is_open) = (outcome == 1, outcome == OPEN);
+            markers.push(PendingMarker { producer_id, producer_epoch, is_aborted, is_open });
         }
         Ok(markers)
     }

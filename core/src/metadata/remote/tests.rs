@@ -27,7 +27,8 @@ pub(super) fn upload(metadata: &Metadata) -> (ChunkName, MetadataRecord) {
     let name = ChunkName { base, owner: 1, seen: metadata.end(), attempt: 9 };
     let chunk = Chunk { name, next: Offset(base.0 + 10), bytes: 100, ..Chunk::default() };
     let epochs = EpochHistory::from_entries(vec![(epoch, base.0)]).unwrap();
-    let markers = vec![PendingMarker { producer_id: 3, producer_epoch: 4, is_aborted: true }];
+    let markers =
+        vec![PendingMarker { producer_id: 3, producer_epoch: 4, is_aborted: true, is_open: false }];
     (name, update(metadata, epoch, Change::Add { chunk, epochs, markers }))
 }
 
