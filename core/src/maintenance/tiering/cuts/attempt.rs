@@ -123,6 +123,9 @@ pub(super) struct Attempt {
     /// The partitions with `remote.log.copy.disable`.
     frozen: BTreeSet<PartitionId>,
     tails: BTreeMap<PartitionId, Tail>,
+    /// The tails that wait for all others, since those decide whether they are stale again. `None`
+    /// once they no longer wait.
+    deferred: Option<Vec<PartitionId>>,
     writer: Writer,
     outcome: Option<Outcome>,
 }
@@ -165,6 +168,7 @@ impl Attempt {
             log_next: LogId(u64::MAX),
             frozen: BTreeSet::new(),
             tails: BTreeMap::new(),
+            deferred: Some(Vec::new()),
             writer: Writer::default(),
             outcome: None,
         }
@@ -330,6 +334,20 @@ impl Attempt {
             .insert(place, CutEntry { position, manifest, decided, stale, ..CutEntry::default() });
     }
 
+    /// Gives up the deferred tails that the cut could not use. Otherwise every attempt would upload
+    /// a whole compacted partition, for as long as another one is unavailable.
+    fn drop_stale_tails(&mut self, metadata: &Metadata, base: Option<Base<'_>>) {
+        let mut index = self.index.clone();
+        index.extend(self.tails.iter().map(|(place, tail)| (*place, tail.entry.clone())));
+        self.evidence
+            .settle(&mut index, base, &|place| metadata.partition_at(place).map(|p| p.log));
+        for place in self.deferred.take().unwrap_or_default() {
+            if self.tails.contains_key(&place) && index[&place].stale.is_some() {
+                self.give_up(metadata, place, StaleCause::Transactions);
+            }
+        }
+    }
+
     /// Whether the complete index has anything that the newest cut lacks.
     fn has_news(&self, base: Option<Base<'_>>) -> bool {
         let is_same = |(place, new): (&PartitionId, &CutEntry)| {
@@ -374,6 +392,10 @@ impl Attempt {
             Step::Offsets => (Step::Ends, Some("")),
             Step::Ends => (Step::Verify, Some(TRANSACTION_TOPIC)),
             Step::Verify => (Step::Upload, Some("")),
+            Step::Upload if self.deferred.as_ref().is_some_and(|places| !places.is_empty()) => {
+                self.drop_stale_tails(&replicas.metadata, earlier.base);
+                (Step::Upload, Some(""))
+            }
             Step::Upload => {
                 let log_of = |place| replicas.metadata.partition_at(place).map(|p| p.log);
                 self.evidence.settle(&mut self.index, earlier.base, &log_of);
@@ -445,6 +467,11 @@ impl Attempt {
                 mutant!(O06, self.requests.add(log, place, pause), ())
             }
             Step::Upload => {
+                let was_held_back = old.and_then(|old| old.stale).map(|stale| stale.cause)
+                    == Some(StaleCause::Transactions);
+                if let Some(deferred) = self.deferred.as_mut().filter(|_| was_held_back) {
+                    return deferred.push(place);
+                }
                 if let Some((tail, old)) = self.tails.get_mut(&place).zip(old) {
                     let is_lost = |chunk: &_| earlier.losses.has(Object::Tail(place, *chunk));
                     tail.reuse(old, cx.local.limits.chunk_bytes_max, is_lost);
