@@ -142,8 +142,13 @@ impl Draft<'_> {
         let kinds = ["net_delay", "net_delay", "process_crash", "power_loss", "pause", "depose"];
         let (kind, node) = (*self.chance.pick(&kinds), self.any_node());
         let time = (self.chance.below(self.span_ms - 200), 20 + self.chance.below(700));
-        if self.chance.odds(1, 2) || !self.rows.contains("[[fault]]") {
+        let is_alone = !self.rows.contains("[[fault]]");
+        if self.chance.odds(1, 2) || is_alone {
             self.fault(kind, &node, time, "");
+        }
+        // That node may never join, or lead nothing.
+        if is_alone && kind != "net_delay" {
+            self.fault("net_delay", "node 0", time, "");
         }
         if self.chance.odds(1, 16) {
             self.mode = "advise";

@@ -27,7 +27,9 @@ impl World {
     pub(super) fn audit_caches(&self) -> Result<(), Failure> {
         let held = |node: &Node| node.shard.node().storage().levels().cached_bytes;
         let keeps = |node: &&Node| node.listening && held(node) > 0;
-        match self.nodes.iter().find(keeps) {
+        // A throttled cleaner may have just committed a pass.
+        let is_idle = self.time_since_append() > 3 * SECOND;
+        match self.nodes.iter().find(keeps).filter(|_| is_idle) {
             Some(node) if self.scenario.storage.cache_age_ms_max <= 1000 => {
                 let what = format!("node {} is idle, and caches {} bytes", node.id, held(node));
                 Err(Failure::new("resources", what))

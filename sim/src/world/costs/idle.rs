@@ -27,6 +27,8 @@ const DEGRADED_ONE_IN: u64 = 16;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Idle {
     appended: Option<(Nanos, LogId)>,
+    /// The last append, also of a cleaner.
+    pub any_append_at: Nanos,
     pub uploaded_at: Nanos,
     pub cleaned_at: Nanos,
     /// The totals before the first turn of each of the last seconds.
@@ -42,6 +44,7 @@ impl Idle {
     }
 
     pub fn on_append(&mut self, now: Nanos, log: LogId) {
+        self.any_append_at = now;
         // A throttled cleaner goes on for long, and commits each of its passes.
         if log != LogId::METADATA || now > self.cleaned_at + QUIET {
             self.appended = Some((now, log));
@@ -79,6 +82,11 @@ impl World {
         self.count_periodic_work((self.now - at).div_ceil(SECOND).max(1), &mut totals);
         self.meter.totals = totals;
         Ok(())
+    }
+
+    /// How long no log has grown.
+    pub(in crate::world) fn time_since_append(&self) -> Nanos {
+        self.now - self.meter.idle.any_append_at
     }
 
     /// Adds what the configuration asks idle nodes to do in so many seconds.
