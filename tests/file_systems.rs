@@ -200,16 +200,21 @@ fn a_volume_without_inodes_is_reported_and_its_growth_is_followed() {
 #[test]
 fn a_new_segment_overwrites_a_deleted_one_and_a_shutdown_removes_the_rest() {
     let data = scratch();
-    let settings = [
-        ["--http", "127.0.0.1:0"],
-        ["--set", "log.segment.bytes=18000000"],
-        ["--set", "log.retention.bytes=1"],
-        ["--set", "log.retention.check.interval.ms=50"],
-    ];
-    let broker = Broker::start(data.path(), settings.as_flattened());
+    let settings = ["--http", "127.0.0.1:0", "--set", "log.segment.bytes=18000000"];
+    let broker = Broker::start(data.path(), &settings);
+    let (dir, address, mut start) = (data.path().join("t-0"), broker.addr.to_string(), 0_u64);
+    let newest = || {
+        let names = if dir.exists() { names(&dir, "0") } else { Vec::new() };
+        names.iter().filter_map(|name| name.strip_suffix(".log")?.parse().ok()).max().unwrap_or(0)
+    };
     // Each round fills a little more than a segment.
     for (round, letter) in [(1, "a"), (2, "b")] {
         produce(&broker, "t", &format!("{}\n", letter.repeat(100_000)).repeat(200));
+        // A segment that is deleted before the next has its file would be recycled a round early.
+        until("the next segment's file", || newest() > start);
+        start = newest();
+        let before = start.to_string();
+        client(&["topic", "trim", "t", "--before", &before, "--execute", "--broker", &address], "");
         until("a spare", || metric(&broker, "sordini_recycle_pool_bytes") > round * (16 << 20));
     }
     assert_eq!(metric(&broker, "sordini_segments_recycled_total"), 1);
