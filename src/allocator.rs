@@ -13,7 +13,7 @@ use rustix::time::{ClockId, clock_gettime};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::ffi::c_long;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI16, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
@@ -22,18 +22,21 @@ use std::{io, thread};
 static ALLOCATOR: Allocator = Allocator;
 
 /// Counts the requests to release the free pages that threads keep for themselves.
-static RELEASES: AtomicU64 = AtomicU64::new(0);
+///
+/// Every allocation reads this and [`IS_COMPACT`]. At this crate's optimization level, the load of
+/// a common atomic type is a call into another crate, while that of an `AtomicI16` is inlined.
+static RELEASES: AtomicI16 = AtomicI16::new(0);
 
 thread_local! {
     /// The last of those that this thread has served.
-    static RELEASED: Cell<u64> = const { Cell::new(0) };
+    static RELEASED: Cell<i16> = const { Cell::new(0) };
 }
 
 /// Beyond this resident size, freed memory is not kept.
 static BUDGET_BYTES: AtomicU64 = AtomicU64::new(u64::MAX);
 
-/// Whether new blocks come from the system's allocator. It is never reset.
-static IS_COMPACT: AtomicBool = AtomicBool::new(false);
+/// 1 if new blocks come from the system's allocator. It is never reset.
+static IS_COMPACT: AtomicI16 = AtomicI16::new(0);
 
 /// A smaller budget cannot afford mimalloc's pages for each thread and size, of about 10 MiB.
 const MIMALLOC_BUDGET_BYTES_MIN: u64 = 64 << 20;
@@ -60,7 +63,7 @@ struct Allocator;
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        if IS_COMPACT.load(Ordering::Relaxed) {
+        if is_compact() {
             return unsafe { System.alloc(layout) };
         }
         let releases = RELEASES.load(Ordering::Relaxed);
@@ -72,7 +75,7 @@ unsafe impl GlobalAlloc for Allocator {
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        if IS_COMPACT.load(Ordering::Relaxed) {
+        if is_compact() {
             return unsafe { System.alloc_zeroed(layout) };
         }
         unsafe { MiMalloc.alloc_zeroed(layout) }
@@ -96,9 +99,14 @@ unsafe impl GlobalAlloc for Allocator {
 }
 
 #[inline]
+fn is_compact() -> bool {
+    IS_COMPACT.load(Ordering::Relaxed) != 0
+}
+
+#[inline]
 fn is_from_system(pointer: *mut u8) -> bool {
     // SAFETY: it accepts any address.
-    IS_COMPACT.load(Ordering::Relaxed) && !unsafe { mi_is_in_heap_region(pointer.cast()) }
+    is_compact() && !unsafe { mi_is_in_heap_region(pointer.cast()) }
 }
 
 /// Undoes what the process does first: it disables huge pages, since mimalloc's first ones would
@@ -129,7 +137,7 @@ pub fn release_when_idle() -> io::Result<()> {
 pub fn set_budget(bytes: u64) {
     BUDGET_BYTES.store(bytes, Ordering::Relaxed);
     if bytes < MIMALLOC_BUDGET_BYTES_MIN && system::configure() {
-        IS_COMPACT.store(true, Ordering::Relaxed);
+        IS_COMPACT.store(1, Ordering::Relaxed);
         // SAFETY: it has no preconditions.
         unsafe { mi_collect(true) };
     }
@@ -155,7 +163,7 @@ fn watch(has_huge_pages: bool) {
         if room == 0 || is_over && !is_busy {
             // SAFETY: it has no preconditions, and is thread-safe.
             unsafe { mi_collect(true) };
-            if IS_COMPACT.load(Ordering::Relaxed) {
+            if is_compact() {
                 system::trim();
             }
         }

@@ -110,23 +110,32 @@ table! {
 
 /// How often each was reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MarkCounts([u64; MARKS.len()]);
+pub struct MarkCounts([u64; MARKS.len()], u64);
 
 impl Default for MarkCounts {
     fn default() -> MarkCounts {
-        MarkCounts([0; MARKS.len()])
+        MarkCounts([0; MARKS.len()], 0)
     }
 }
 
 impl MarkCounts {
     /// Somebody came here.
+    #[inline]
     pub fn mark(&mut self, reach: Mark) {
-        self.0[reach as usize] += 1;
+        self.mark_if(reach, true);
     }
 
     /// Somebody came here, if so.
+    #[inline]
     pub fn mark_if(&mut self, reach: Mark, marks: bool) {
         self.0[reach as usize] += u64::from(marks);
+        self.1 += u64::from(marks);
+    }
+
+    /// The sum of all counts.
+    #[inline]
+    pub fn total(&self) -> u64 {
+        self.1
     }
 
     /// How often.
@@ -137,6 +146,7 @@ impl MarkCounts {
     /// Adds those of another machine.
     pub fn add(&mut self, other: &MarkCounts) {
         self.0.iter_mut().zip(other.0).for_each(|(mine, theirs)| *mine += theirs);
+        self.1 += other.1;
     }
 }
 
@@ -152,7 +162,7 @@ mod tests {
         let mut two = one.clone();
         two.mark_if(Mark::TailCut, true);
         two.add(&one);
-        assert_eq!((two.of(Mark::TailCut), two.of(Mark::GroupLost)), (3, 0));
+        assert_eq!((two.of(Mark::TailCut), two.of(Mark::GroupLost), two.total()), (3, 0, 3));
         assert!(MARKS.iter().enumerate().all(|(n, (reach, _))| *reach as usize == n));
     }
 }

@@ -54,8 +54,8 @@ impl World {
     pub(super) fn new_marks(&mut self, id: u32, before: &Marks) -> MarkSet {
         let node = &mut self.nodes[id as usize];
         let mut reached = MarkSet::between(before, &self.marks);
-        let now = node.shard.marks();
-        if node.up && now != node.marks {
+        if node.up && node.shard.node().storage().marks_total() != node.marks.total() {
+            let now = node.shard.marks();
             reached = reached.with_core(&node.marks, &now);
             if now.of(Mark::Compacted) > node.marks.of(Mark::Compacted) {
                 self.ledger.causes.compacted_at = Some(self.now);

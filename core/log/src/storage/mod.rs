@@ -182,6 +182,11 @@ impl Storage {
         all
     }
 
+    /// The total of [`Storage::all_marks`], without copying them.
+    pub fn marks_total(&self) -> u64 {
+        self.marks.total() + self.journal.marks.total()
+    }
+
     /// Once per turn: sends the open group off if none is under way, and segments that should be
     /// written.
     pub fn flush(&mut self, now: Now, out: &mut Vec<DiskOp>) {

@@ -6,6 +6,7 @@
 
 mod broker;
 mod fixed;
+mod index;
 mod inert;
 mod topic;
 mod unlisted;
@@ -359,7 +360,7 @@ pub fn topic(name: &str) -> Option<&'static Row> {
 
 /// The row of a broker's key, obeyed or not.
 pub fn broker(name: &str) -> Option<&'static Row> {
-    BROKER_TABLES.into_iter().find_map(|rows| find(rows, name))
+    index::find(name)
 }
 
 /// A broker key as it was given: `[listener.name.LISTENER.[MECHANISM.]]KEY`.
