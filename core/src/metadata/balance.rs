@@ -23,7 +23,7 @@ const HISTORY_MAX: usize = 200;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeMarks {
-    /// Its rack, while it is unreachable: a later controller may never meet it.
+    /// Its rack, while it is unreachable or shares it: a later controller may never meet it.
     pub rack: Option<String>,
     pub unreachable_since_ms: Option<i64>,
     /// Whether its replicas and its vote are replaced.

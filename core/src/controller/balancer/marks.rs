@@ -105,6 +105,10 @@ impl View<'_> {
             };
             self.judge_absence(*node, verdict, brake.filter(|_| !self.config.forces_replacement()));
             self.judge_trouble(*node, verdict, is_shared);
+            // A controller that starts while a rack is down must know which nodes it has.
+            if rack.is_some_and(|(all, _)| *all > 1) {
+                verdict.marks.rack.clone_from(&verdict.rack);
+            }
         }
         verdicts
     }
@@ -285,6 +289,10 @@ impl View<'_> {
             Some(_) if new.until_ms > old.until_ms => {
                 ("stays marked, since its last syncs were slow".into(), false)
             }
+            _ if old.rack != new.rack => match &new.rack {
+                Some(rack) => (format!("shares the rack {rack:?} with other nodes"), false),
+                None => ("no longer shares a rack".into(), false),
+            },
             _ => ("has its marks adjusted to a changed config or clock".into(), false),
         }
     }
