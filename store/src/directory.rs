@@ -130,14 +130,20 @@ impl Directory {
 
     fn list(&self, prefix: &str, after: Option<&str>) -> io::Result<StoreOk> {
         let mut keys = Vec::new();
-        self.walk(prefix, after.unwrap_or_default(), &mut keys)?;
+        self.walk(prefix, after.unwrap_or_default(), !prefix.is_empty(), &mut keys)?;
         let has_more = keys.len() > LIST_KEYS_MAX;
         keys.truncate(LIST_KEYS_MAX);
         Ok(StoreOk::Keys { keys, has_more })
     }
 
     /// Adds keys in ascending order, until there is one more than a page has.
-    fn walk(&self, prefix: &str, after: &str, keys: &mut Vec<String>) -> io::Result<()> {
+    fn walk(
+        &self,
+        prefix: &str,
+        after: &str,
+        prunes: bool,
+        keys: &mut Vec<String>,
+    ) -> io::Result<()> {
         let (children, before) = match self.children(prefix) {
             Err(error) if is_absent(&error) => return Ok(()),
             children => (children?, keys.len()),
@@ -146,13 +152,14 @@ impl Directory {
             match child.ends_with('/') {
                 _ if keys.len() > LIST_KEYS_MAX => break,
                 true if *child > *after || after.starts_with(&child) => {
-                    self.walk(&child, after, keys)?
+                    self.walk(&child, after, prunes, keys)?
                 }
                 false if *child > *after => keys.push(child),
                 _ => {}
             }
         }
-        if keys.len() == before && !self.is_read_only && !prefix.is_empty() {
+        // A listing of the root also enters directories that are not ours.
+        if keys.len() == before && !self.is_read_only && prunes {
             _ = fs::remove_dir(self.root.join(prefix));
         }
         Ok(())

@@ -31,6 +31,7 @@ pub struct Survey {
     pub objects: BTreeSet<Object>,
     /// `None` if it is missing or corrupt.
     pub heartbeat: Option<Heartbeat>,
+    pub lists_heartbeat: bool,
     /// The intact probes of nodes, by key. Only a take-over reads them.
     pub probes: BTreeMap<String, Bytes>,
 }
@@ -87,6 +88,7 @@ impl Survey {
 
     pub(super) fn add(&mut self, keys: &[String]) {
         for key in keys {
+            self.lists_heartbeat |= key == Heartbeat::KEY;
             self.claims.extend(Owner::number_of(key));
             self.points.extend(CutId::parse(key));
             self.objects.extend(Object::parse(key));
@@ -94,9 +96,24 @@ impl Survey {
     }
 
     fn merge(&mut self, other: Survey) {
+        self.lists_heartbeat |= other.lists_heartbeat;
         self.claims.extend(other.claims);
         self.points.extend(other.points);
         self.objects.extend(other.objects);
+    }
+
+    /// A key which shows that the listings are incomplete, from the objects that every cluster has.
+    pub fn omitted(&self, host: &dyn Host) -> Result<Option<String>> {
+        if self.heartbeat.is_some() && !self.lists_heartbeat {
+            return Ok(Some(Heartbeat::KEY.into()));
+        }
+        if self.objects.iter().any(|object| !object.is_tail) {
+            return Ok(None);
+        }
+        // The claims come shortly before the chunks, so a true listing from there is not empty.
+        let (keys, _) = confirmed_page(host, "", Some(OWNER_PREFIX))?;
+        let claim = self.claims.last().filter(|_| keys.is_empty()).map(|n| Owner::key(*n));
+        Ok(keys.into_iter().find(|key| ChunkName::parse(key).is_some()).or(claim))
     }
 
     /// The recovery points that are listed, and the one that the heartbeat names.

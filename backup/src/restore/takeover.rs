@@ -154,7 +154,10 @@ fn unlisted(
     let missing = last.filter(|object| !survey.objects.contains(object));
     let keys = Vec::from_iter(missing.take(UNLISTED_MAX).map(|object| object.key()));
     let absent = absent(host, keys.clone(), String::clone)?;
-    Ok(keys.into_iter().find(|key| !absent.contains(key)))
+    match keys.into_iter().find(|key| !absent.contains(key)) {
+        Some(key) => Ok(Some(key)),
+        None => survey.omitted(host),
+    }
 }
 
 #[allow(dead_code)] // only a planted bug gives up then
