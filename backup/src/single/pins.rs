@@ -57,11 +57,16 @@ impl Pins {
                 continue;
             }
             let path = data.join(&*dir.name).join(format!("{}.log", segment.name()));
-            let opened = earlier.remove(&key).map(|pin| Ok(Some(pin))).unwrap_or_else(|| {
-                let file = disk.pin(&path)?;
-                let head = head(&*file).filter(|_| is_current(disk, &*file, &path, dir.log));
-                std::io::Result::Ok(head.map(|head| Pin { file, head }))
-            });
+            let is_long = |pin: &Pin| pin.file.stat().is_ok_and(|stat| stat.len >= segment.bytes);
+            let opened = earlier
+                .remove(&key)
+                .filter(is_long)
+                .map(|pin| Ok(Some(pin)))
+                .unwrap_or_else(|| {
+                    let file = disk.pin(&path)?;
+                    let head = head(&*file).filter(|_| is_current(disk, &*file, &path, dir.log));
+                    std::io::Result::Ok(head.map(|head| Pin { file, head }))
+                });
             match opened {
                 Ok(Some(pin)) => {
                     room -= segment.bytes;

@@ -28,7 +28,7 @@ impl World {
         let held = |node: &Node| node.shard.node().storage().levels().cached_bytes;
         let keeps = |node: &&Node| node.listening && held(node) > 0;
         // A throttled cleaner may have just committed a pass.
-        let is_idle = self.time_since_append() > 3 * SECOND;
+        let is_idle = self.time_since_cleaning() > 2 * SECOND;
         match self.nodes.iter().find(keeps).filter(|_| is_idle) {
             Some(node) if self.scenario.storage.cache_age_ms_max <= 1000 => {
                 let what = format!("node {} is idle, and caches {} bytes", node.id, held(node));

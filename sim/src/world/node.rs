@@ -347,6 +347,21 @@ impl World {
         self.threaten(id);
     }
 
+    /// A scenario's small disk without a reserve may be too full for recovery's next journal file.
+    /// The runbook's remedy is a larger file system.
+    pub(super) fn make_room_for_start(&mut self, id: u32) {
+        let (node, sizes) = (&mut self.nodes[id as usize], &self.scenario.storage);
+        let lacks = sizes.journal.file_bytes.saturating_sub(node.platter.free());
+        let is_stuck = node.up && !node.listening && node.platter.counts.full > node.full_at_boot;
+        let is_small = self.scenario.disk_bytes_of(id).is_some() && sizes.reserve_bytes == 0;
+        if self
+            .ledger
+            .tolerates("a disk without a reserve that is too full to start", is_stuck && is_small)
+        {
+            node.platter.capacity += lacks;
+        }
+    }
+
     /// Something happens to the process; it takes its turn soon.
     pub(super) fn deliver(&mut self, id: u32, event: Event) {
         let node = &mut self.nodes[id as usize];

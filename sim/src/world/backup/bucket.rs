@@ -29,7 +29,7 @@ impl Trial<'_> {
             return Ok(());
         }
         let (has_cut, may_take) = self.world(|world| {
-            let has_claim = !world.store.losses.is_lost(&Owner::key(world.store.owner));
+            let has_claim = !world.store.losses.is_lost(&Owner::key(world.store.owner.max(1)));
             (!world.store.cuts.all.is_empty(), has_claim)
         });
         if is_unclean {

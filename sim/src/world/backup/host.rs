@@ -346,7 +346,13 @@ impl Host for Machine<'_> {
             return error(StoreErrorKind::Refused, "injected 503 Slow Down");
         }
         let result = self.store.borrow_mut().bucket.apply(&request);
-        self.world.borrow_mut().store.distort(result, trouble)
+        let distorted = self.world.borrow_mut().store.distort(result.clone(), trouble);
+        // Among thousands of reads, one would flip the corrupt bit back.
+        let is_corrupt = match &request {
+            StoreRequest::Get { key, .. } => self.store.borrow().losses.is_lost(key),
+            _ => false,
+        };
+        if is_corrupt && trouble == Some(Trouble::Flipped) { result } else { distorted }
     }
 
     fn refusal(&self, code: ErrorCode, operation: String) -> anyhow::Error {

@@ -27,8 +27,6 @@ const DEGRADED_ONE_IN: u64 = 16;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Idle {
     appended: Option<(Nanos, LogId)>,
-    /// The last append, also of a cleaner.
-    pub any_append_at: Nanos,
     pub uploaded_at: Nanos,
     pub cleaned_at: Nanos,
     /// The totals before the first turn of each of the last seconds.
@@ -44,7 +42,6 @@ impl Idle {
     }
 
     pub fn on_append(&mut self, now: Nanos, log: LogId) {
-        self.any_append_at = now;
         // A throttled cleaner goes on for long, and commits each of its passes.
         if log != LogId::METADATA || now > self.cleaned_at + QUIET {
             self.appended = Some((now, log));
@@ -84,9 +81,9 @@ impl World {
         Ok(())
     }
 
-    /// How long no log has grown.
-    pub(in crate::world) fn time_since_append(&self) -> Nanos {
-        self.now - self.meter.idle.any_append_at
+    /// How long no compacted log has been read.
+    pub(in crate::world) fn time_since_cleaning(&self) -> Nanos {
+        self.now - self.meter.idle.cleaned_at
     }
 
     /// Adds what the configuration asks idle nodes to do in so many seconds.
