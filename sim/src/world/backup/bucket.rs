@@ -100,9 +100,11 @@ impl Trial<'_> {
             let cleans = self.faults().is_some_and(|faults| faults.cleans);
             return if cleans { restored.clean_store() } else { Ok(()) };
         }
-        // A first claim that was lost before its commit leaves the store empty.
+        // A first claim that was lost before any other object leaves the store empty.
         let first = Owner::key(1);
-        if before.stored(&first).is_none() || before.owner == 0 && before.losses.is_lost(&first) {
+        let is_unused =
+            before.owner == 0 || before.bucket.objects.keys().all(|key| key.starts_with("probes/"));
+        if before.stored(&first).is_none() || is_unused && before.losses.is_lost(&first) {
             return Ok(());
         }
         restored.pause(500 * MS)?;
