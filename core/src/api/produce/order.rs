@@ -23,6 +23,8 @@ pub(super) struct PipelinedBatch {
     is_unknown: bool,
     /// Whether its predecessors may be on their way to an earlier leader.
     is_doubted: bool,
+    /// Whether a predecessor will be retried, whatever becomes of this batch.
+    is_behind_retry: bool,
     pub overtakes: bool,
 }
 
@@ -54,8 +56,8 @@ impl PipelinedBatch {
         let is_doubted = is_unknown && leadership.filter(is_successor).is_some_and(doubts);
         // A retry would only delay the error of a batch that is too large.
         let fits = |p: &Partition| records.bytes().len() <= p.config.message_bytes_max as usize;
-        let overtakes =
-            (overtakes || mutant!(H04, is_doubted, false)) && partition.is_some_and(fits);
+        let is_behind_retry = overtakes || mutant!(H04, is_doubted, false);
+        let overtakes = is_behind_retry && partition.is_some_and(fits);
         Some(PipelinedBatch {
             stream,
             batch,
@@ -63,6 +65,7 @@ impl PipelinedBatch {
             is_established,
             is_unknown,
             is_doubted,
+            is_behind_retry,
             overtakes,
         })
     }
@@ -82,7 +85,9 @@ impl PipelinedBatch {
             {
                 pipelines.note(self.stream, self.batch, None)
             }
-            code if code.is_retriable() => pipelines.note(self.stream, self.batch, None),
+            code if code.is_retriable() || self.is_behind_retry && code != ErrorCode::NONE => {
+                pipelines.note(self.stream, self.batch, None)
+            }
             _ if !self.is_established && self.leadership.is_some() => {
                 pipelines.note(self.stream, self.batch, self.leadership)
             }
