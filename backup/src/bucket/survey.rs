@@ -1,6 +1,6 @@
 //! What a prefix holds, as far as its listings and its heartbeat show.
 
-use super::{confirmed_page, get};
+use super::{absent, confirmed_page, get};
 use crate::host::{Host, Total};
 use crate::workers;
 use anyhow::{Result, ensure};
@@ -102,18 +102,31 @@ impl Survey {
         self.objects.extend(other.objects);
     }
 
-    /// A key which shows that the listings are incomplete, from the objects that every cluster has.
-    pub fn omitted(&self, host: &dyn Host) -> Result<Option<String>> {
+    /// A key which shows that the listings are incomplete. `claim` is the number of the source's.
+    pub fn omitted(&self, host: &dyn Host, claim: u64) -> Result<Option<String>> {
         if self.heartbeat.is_some() && !self.lists_heartbeat {
             return Ok(Some(Heartbeat::KEY.into()));
         }
-        if self.objects.iter().any(|object| !object.is_tail) {
-            return Ok(None);
+        let lists = |is_tail| self.objects.iter().any(|object| object.is_tail == is_tail);
+        let lists_cuts = self.lists_heartbeat || !self.points.is_empty() || lists(true);
+        // The claims lie between the two prefixes, so a true listing from there is not empty.
+        for (is_listed, after) in [(lists_cuts, CUT_PREFIX), (lists(false), OWNER_PREFIX)] {
+            if is_listed {
+                continue;
+            }
+            let (keys, _) = confirmed_page(host, "", Some(after))?;
+            if keys.is_empty() && absent(host, vec![claim], |n| Owner::key(*n))?.is_empty() {
+                return Ok(Some(Owner::key(claim)));
+            }
+            let is_omitted = |key: &String| {
+                Object::parse(key).is_some_and(|object| !self.objects.contains(&object))
+                    || CutId::parse(key).is_some_and(|id| !self.points.contains(&id))
+            };
+            if let Some(key) = keys.into_iter().find(is_omitted) {
+                return Ok(Some(key));
+            }
         }
-        // The claims come shortly before the chunks, so a true listing from there is not empty.
-        let (keys, _) = confirmed_page(host, "", Some(OWNER_PREFIX))?;
-        let claim = self.claims.last().filter(|_| keys.is_empty()).map(|n| Owner::key(*n));
-        Ok(keys.into_iter().find(|key| ChunkName::parse(key).is_some()).or(claim))
+        Ok(None)
     }
 
     /// The recovery points that are listed, and the one that the heartbeat names.

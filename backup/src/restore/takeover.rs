@@ -114,7 +114,7 @@ pub fn refuse_later(
         .extend(unreadable.map(|key| {
             format!("{key} cannot be read, so the object store may have later records")
         }));
-    let unlisted = match unlisted(host, (survey, newest), found) {
+    let unlisted = match unlisted(host, (survey, newest), (found, own)) {
         Err(_) if access == Access::Force => None,
         unlisted => unlisted?,
     };
@@ -139,7 +139,7 @@ pub fn refuse_later(
 fn unlisted(
     host: &dyn Host,
     (survey, newest): (&Survey, &Newest),
-    found: &Found,
+    (found, own): (&Found, Owner),
 ) -> Result<Option<String>> {
     let point = newest.point.as_ref();
     if let Some(id) = point.map(|point| point.header.id).filter(|id| !survey.points.contains(id)) {
@@ -156,7 +156,7 @@ fn unlisted(
     let absent = absent(host, keys.clone(), String::clone)?;
     match keys.into_iter().find(|key| !absent.contains(key)) {
         Some(key) => Ok(Some(key)),
-        None => survey.omitted(host),
+        None => survey.omitted(host, own.number),
     }
 }
 
