@@ -90,7 +90,11 @@ impl World {
     /// Whether a storage error in response to this request has a cause.
     fn explains_storage_error(&self, asked: &Asked, read: Option<&Read>) -> bool {
         let since = asked.at.saturating_sub(self.ledger.latest(SPACE_RETRY_MS));
-        let is_full = self.nodes.iter().any(|node| node.short_of_space_at >= Some(since));
+        // Its next attempt waits behind the operations that a slow disk has begun.
+        let is_full = self
+            .nodes
+            .iter()
+            .any(|node| node.short_of_space_at.is_some_and(|at| at.max(node.slow_until) >= since));
         match asked.key {
             key if READS.contains(&key) && self.was_store_troubled(asked.at) => true,
             _ if read.is_some_and(|read| self.is_unreadable(asked, read)) => true,

@@ -207,7 +207,9 @@ fn survey_cleaner(survey: &mut Survey<'_>, node: &Node) {
     let allowance = log.zip(delays.node(node.id, Access::Serve)).map(|(log, own)| {
         let backoff_ms = lookup.number("log.cleaner.backoff.ms").clamp(0, 1 << 32) as u64;
         let rate = lookup.double("log.cleaner.io.max.bytes.per.second").max(1.0);
-        let throttled = ((PASSES * bytes) as f64 / rate * SECOND as f64) as u64;
+        // A piece that is shorter than a batch is doubled and read again, until that fits.
+        let rereads = if world.scenario.limits.compaction_piece_bytes < 1000 { 4 } else { 1 };
+        let throttled = ((PASSES * rereads * bytes) as f64 / rate * SECOND as f64) as u64;
         log.and(own).plus((CHECKPOINT_MS + backoff_ms) * MS + throttled)
     });
     survey.note_waiting(Party::Cleaner(node.id), position, allowance);

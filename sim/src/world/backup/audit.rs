@@ -119,6 +119,17 @@ impl Promise {
             let is_ahead = partition.end() > partition.high_watermark();
             promise.has_uncommitted_metadata |= partition.log == LogId::METADATA && is_ahead;
         }
+        // A restore from directories obeys a deletion that is requested but not committed.
+        let copied = world.nodes.iter().filter(|_| world.scenario.tool == Some(Tool::Restore));
+        for metadata in copied.map(|node| node.shard.node().metadata()) {
+            let drafted = metadata.tail().next().and_then(|_| metadata.drafted_state().ok());
+            for (key, manifest) in drafted.iter().flat_map(|drafted| drafted.manifests()) {
+                promise
+                    .offsets
+                    .entry(key)
+                    .and_modify(|known| known.0 = known.0.max(manifest.start.0));
+            }
+        }
         for (id, sent) in world.ledger.sent() {
             let Some(offset) = sent.sure() else { continue };
             let name = world.ledger.topics[usize::from(sent.part.topic.0)].name.clone();
@@ -152,6 +163,11 @@ impl Promise {
                 || cut.metadata.topic_by_id(key.0).is_none()
                 || is_covered(&cut.metadata) && is_covered(latest)
         });
+    }
+
+    /// The offset below which some replica had deleted a partition's records.
+    pub(super) fn start(&self, key: Key) -> u64 {
+        self.offsets.get(&key).map_or(0, |(start, _)| *start)
     }
 
     /// The offset below which a partition was committed or acknowledged.
@@ -190,7 +206,7 @@ impl Promise {
                 *dir == name || is_numbered || *dir == format!("{id}-{index}")
             };
             let is_lossy = looks.excuses(excuses.lossy.as_ref().is_some_and(is_its));
-            let start = self.offsets.get(key).map_or(0, |(start, _)| *start).max(log.start);
+            let start = self.start(*key).max(log.start);
             // A restore appends to the committed offsets.
             let is_exact = !excuses.has_uncommitted && log.name != OFFSETS_TOPIC;
             let trusted = match is_exact {
@@ -232,6 +248,17 @@ pub(super) fn has_outcomes_of(cut: &Cut, original: &Logs, restored: &Logs) -> Re
         }
     }
     Ok(())
+}
+
+impl std::fmt::Display for Log {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let ends = [self.records.keys().next(), self.records.keys().next_back()];
+        write!(f, "{} records", self.records.len())?;
+        if let [Some(first), Some(last)] = ends {
+            write!(f, " at {first} to {last}")?;
+        }
+        write!(f, " from its start offset {}", self.start)
+    }
 }
 
 impl Log {

@@ -81,8 +81,8 @@ impl Trial<'_> {
                 log.roll_back(entry);
             }
         }
-        let end_of = |place| cut.index.get(&place).map_or(0, |entry| entry.position.end.0);
-        self.check_losses_reported(&original, &restored, &end_of)?;
+        let promised = |place| 0..cut.index.get(&place).map_or(0, |entry| entry.position.end.0);
+        self.check_losses_reported(&original, &restored, &promised)?;
         self.world(|world| {
             promise.confine(world, &cut, &mut original);
             audit::has_outcomes_of(&cut, &original, &restored)?;

@@ -199,8 +199,8 @@ impl Trial<'_> {
             self.check_nothing_later(&original, &restored)?;
         }
         if excuses.lossy.is_none() {
-            let end_of = |place| promise.end(place, &original[&place]);
-            self.check_losses_reported(&original, &restored, &end_of)?;
+            let promised = |place| promise.start(place)..promise.end(place, &original[&place]);
+            self.check_losses_reported(&original, &restored, &promised)?;
         }
         self.world(|world| {
             promise.check(

@@ -196,19 +196,23 @@ impl Trial<'_> {
         &self,
         original: &Logs,
         restored: &Logs,
-        end_of: &dyn Fn(PartitionId) -> u64,
+        promised: &dyn Fn(PartitionId) -> Range<u64>,
     ) -> Result<(), Failure> {
         let Announced { lost, notes, .. } = &*self.announced.borrow();
         for (place, log) in original {
             let Some(copy) = restored.get(place) else { continue };
-            let (name, end) = (format!("{}-{}", log.name, place.1), end_of(*place));
+            let (name, promised) = (format!("{}-{}", log.name, place.1), promised(*place));
             let is_noted = notes.iter().any(|note| note.contains("LOST") && note.contains(&name));
             let is_announced = |offset: &u64| {
                 is_noted && lost.iter().any(|(at, offsets)| at == place && offsets.contains(offset))
             };
-            let mut lacking = log.lacking(copy).filter(|at| *at < end && log.is_hole(*at));
+            let mut lacking =
+                log.lacking(copy).filter(|at| promised.contains(at) && log.is_hole(*at));
             if let Some(offset) = lacking.find(|offset| !is_announced(offset)) {
-                return Err(failure(format!("offset {offset} of {name} is lost without a word")));
+                let what = format!("offset {offset} of {name} is lost without a word");
+                return Err(failure(format!(
+                    "{what}: the result has {copy}, and the source {log}"
+                )));
             }
         }
         Ok(())
