@@ -238,8 +238,9 @@ fn write_format(dir: &Path, root: &OwnedFd, format: u32) -> Result<(), Errno> {
     // ours.
     if let Some(parent) = dir.canonicalize().ok().as_deref().and_then(Path::parent)
         && let Ok(parent) = File::open(parent)
+        && let Err(errno @ (Errno::IO | Errno::NOSPC | Errno::DQUOT)) = os::sync_all(&parent)
     {
-        let _ = os::sync_all(&parent);
+        return Err(errno);
     }
     Ok(())
 }

@@ -232,8 +232,18 @@ impl Manifest {
         }
         // A killed run may have left these names in the page cache only.
         disk.sync(dir)?;
+        // The parent may be unreadable, or on a file system that cannot be written.
+        let is_refusal = |error: &std::io::Error| {
+            use ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
+            matches!(
+                error.kind(),
+                InvalidInput | PermissionDenied | ReadOnlyFilesystem | Unsupported
+            )
+        };
         if let Some(parent) = disk.canonical(dir)?.parent() {
-            let _ = disk.sync_dir(parent); // it may not be readable
+            let synced =
+                disk.sync_dir(parent).or_else(|e| if is_refusal(&e) { Ok(()) } else { Err(e) });
+            synced.with_context(|| format!("cannot sync {}", parent.display()))?;
         }
         Ok((lock, Manifest::read(disk, dir)?))
     }
