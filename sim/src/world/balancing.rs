@@ -100,13 +100,14 @@ impl World {
     fn settle_balance(&mut self) -> Result<(), Failure> {
         let timers = Settings::read(&self.scenario, &Metadata::default());
         let patience = 2 * (NOTICE + timers.timeout) + 4 * (timers.window + timers.cooldown);
-        let (began, patience) = (self.now, patience + 10 * SECOND);
+        let (mut began, patience) = (self.now, patience + 10 * SECOND);
         if patience > 2 * PATIENCE || self.has_unjudged_fault(began + patience) {
             self.looks.entry(SETTLES).or_default().excuses(true);
             return Ok(());
         }
         self.aimed.clear();
         let (mut met_since, mut layouts) = (self.now, Layouts::default());
+        let mut may_enlarge = true;
         loop {
             self.pause(timeline::PERIOD)?;
             let Some(metadata) = self.informed_metadata() else { return Ok(()) };
@@ -142,6 +143,11 @@ impl World {
                 return Ok(());
             }
             if self.now > began + patience && (!is_quiet || unmet.is_some()) {
+                let all = (0..self.scenario.nodes).filter(|_| may_enlarge).collect::<Vec<_>>();
+                if all.into_iter().filter(|id| self.enlarge_if_exhausted(*id)).count() > 0 {
+                    (began, may_enlarge) = (self.now, false);
+                    continue;
+                }
                 let (from, to) = (began / MS, self.now / MS);
                 let moving = || Failure::new(SETTLES, self.balancing.decisions.describe_last());
                 let Failure { check, what, .. } = unmet.unwrap_or_else(moving);

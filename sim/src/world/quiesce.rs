@@ -142,7 +142,7 @@ impl World {
     }
 
     /// The sum of the clean points of all replicas.
-    fn cleaned(&self) -> u64 {
+    pub(super) fn cleaned(&self) -> u64 {
         let nodes = self.nodes.iter().filter(|node| node.up).map(|node| node.shard.node());
         let points = nodes.flat_map(|node| {
             node.partitions().keys().map(|log| node.storage().clean_point(*log).through.0)

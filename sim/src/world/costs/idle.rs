@@ -165,8 +165,13 @@ impl World {
     /// Lets time pass until nothing was appended or uploaded for a while after `since`.
     fn await_end_of_work(&mut self, since: Nanos, circumstances: &str) -> Result<(), Failure> {
         let began = self.now;
-        let limit = began + SETTLING_MAX + self.ledger.transactions.timeout_ms_max * MS;
+        let mut limit = began + SETTLING_MAX + self.ledger.transactions.timeout_ms_max * MS;
+        let mut cleaned = self.cleaned();
         loop {
+            // A recovery point uploads what each pass of a slow cleaner has rewritten.
+            if self.cleaned() > cleaned {
+                (cleaned, limit) = (self.cleaned(), limit.max(self.now + 4 * QUIET));
+            }
             let (idle, now) = (&self.meter.idle, self.now);
             let worked_at = idle.worked_at().max(since);
             if worked_at + QUIET <= now {
