@@ -82,6 +82,8 @@ impl View<'_> {
         let members = verdicts.iter().filter(|(node, verdict)| !is_gone(**node, verdict));
         let (mut count, mut affected, mut racks) =
             (0, 0, BTreeMap::<String, (usize, usize)>::new());
+        // A node that is only slow in some reports has no mark, but may share the cause.
+        let mut doubtful = 0;
         for (node, verdict) in members {
             let report = self.balancer.term.reports.of(*node);
             let is_down = verdict.down_ms.is_some();
@@ -89,12 +91,15 @@ impl View<'_> {
                 || report.is_some_and(|report| report.syncs.is_suspect())
                 || verdict.symptom.as_ref().is_some_and(|symptom| symptom.is_lasting);
             (count, affected) = (count + 1, affected + usize::from(is_down || is_ill));
+            let was_slow = report.is_some_and(|report| report.syncs.was_excessive());
+            doubtful += usize::from(is_down || is_ill || was_slow);
             if let Some(rack) = &verdict.rack {
                 let (all, down) = racks.entry(rack.clone()).or_default();
                 (*all, *down) = (*all + 1, *down + usize::from(is_down));
             }
         }
-        let is_shared = mutant!(V07, affected > 1 && 3 * affected > count, false);
+        let are_many = |nodes: usize| mutant!(V07, nodes > 1 && 3 * nodes > count, false);
+        let (is_shared, may_be_shared) = (are_many(affected), are_many(doubtful));
         for (node, verdict) in verdicts.iter_mut() {
             // The loss of a rack's only node is just that.
             let rack = verdict.rack.as_ref().and_then(|rack| racks.get(rack));
@@ -104,7 +109,7 @@ impl View<'_> {
                 false => is_shared.then_some(Obstacle::SharedCause),
             };
             self.judge_absence(*node, verdict, brake.filter(|_| !self.config.forces_replacement()));
-            self.judge_trouble(*node, verdict, is_shared);
+            self.judge_trouble(*node, verdict, (is_shared, may_be_shared));
             // A controller that starts while a rack is down must know which nodes it has.
             if rack.is_some_and(|(all, _)| *all > 1) {
                 verdict.marks.rack.clone_from(&verdict.rack);
@@ -193,7 +198,12 @@ impl View<'_> {
         symptoms.into_iter().min_by_key(|symptom| !symptom.is_lasting)
     }
 
-    fn judge_trouble(&self, node: NodeId, verdict: &mut Verdict, is_shared: bool) {
+    fn judge_trouble(
+        &self,
+        node: NodeId,
+        verdict: &mut Verdict,
+        (is_shared, may_be_shared): (bool, bool),
+    ) {
         let (config, wall, marks) = (&self.config, self.now.wall.0, &mut verdict.marks);
         let lasting = verdict.symptom.as_ref().filter(|s| s.is_lasting).map(|symptom| symptom.mark);
         if marks.trouble.is_none() {
@@ -228,8 +238,8 @@ impl View<'_> {
         } else if matches!(lasting, Some(Mark::Slow | Mark::Failing)) && !marks.is_draining {
             marks.trouble = marks.trouble.filter(|mark| *mark != Mark::Flapping).or(lasting);
             if self.age_ms(marks.since_ms) >= config.node_timeout_ms {
-                marks.is_draining = !is_shared;
-                if is_shared {
+                marks.is_draining = !may_be_shared;
+                if may_be_shared {
                     verdict.brake.get_or_insert((Goal::Replication, Obstacle::SharedCause));
                 }
             }

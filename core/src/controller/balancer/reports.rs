@@ -50,6 +50,8 @@ pub(super) struct Latency {
     pub is_high: bool,
     /// When it was last excessive, from being lasting until it has been normal for as long.
     suspect_at: Option<Mono>,
+    /// When it was last excessive at all, while that is recent.
+    excessive_at: Option<Mono>,
 }
 
 impl Latency {
@@ -80,10 +82,17 @@ impl Latency {
         self.excessive_since = is_excessive.then_some(self.excessive_since.unwrap_or(at));
         self.is_lasting =
             self.excessive_since.is_some_and(|since| at.ms_since(since) >= lasting_ms);
+        self.excessive_at =
+            is_excessive.then_some(at).or(self.excessive_at.filter(|at| is_fresh(*at)));
         self.suspect_at = self.suspect_at.filter(|at| is_fresh(*at));
         if self.is_lasting || is_excessive && self.suspect_at.is_some() {
             self.suspect_at = Some(at);
         }
+    }
+
+    /// Whether any recent value was excessive.
+    pub fn was_excessive(&self) -> bool {
+        self.excessive_at.is_some()
     }
 
     /// Unlike `is_lasting`, this outlasts a single good report.
