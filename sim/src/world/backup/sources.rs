@@ -55,6 +55,8 @@ struct Replica {
     compacted: u64,
     batches: Vec<Batch>,
     is_diverged: bool,
+    /// The epoch of its last record, if it has deleted them all.
+    emptied_in: Option<u32>,
 }
 
 impl Machine<'_> {
@@ -150,12 +152,15 @@ impl Machine<'_> {
                 let (start, key) = (partition.start(), (partition.topic, partition.index));
                 let mut batches = replica_audit::batches(node, *log, start).map_err(failure)?;
                 batches.retain(|batch| batch.next_offset() as u64 > start.0);
+                let last_epoch = partition.replicated.replica.log().epoch_before(partition.end().0);
+                let emptied_in = last_epoch.filter(|_| batches.is_empty());
                 all.entry((key, partition.name.to_string())).or_default().push(Replica {
                     node: node.id,
                     offsets: start.0..partition.end().0,
                     compacted: decided_compaction(&world, key),
                     batches,
                     is_diverged: false,
+                    emptied_in,
                 });
             }
         }
@@ -206,8 +211,10 @@ impl Machine<'_> {
         }
         let epoch = |batch: &Batch| batch.header().partition_leader_epoch();
         let runs = replica.batches.chunk_by(|a, b| epoch(a) == epoch(b));
-        let epochs: Vec<_> =
+        let mut epochs: Vec<_> =
             runs.map(|r| format!("{} {}", epoch(&r[0]), r[0].base_offset())).collect();
+        // Kafka keeps the last entry when the log start passes it.
+        epochs.extend(replica.emptied_in.map(|epoch| format!("{epoch} {}", replica.offsets.end)));
         if !epochs.is_empty() {
             self.files.put(&dir.join("leader-epoch-checkpoint"), checkpoint(&epochs));
         }

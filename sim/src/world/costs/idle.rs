@@ -57,6 +57,10 @@ impl World {
     /// After the rest: waits for the end of all appends and uploads, and counts what goes on.
     pub(in crate::world) fn audit_idle_costs(&mut self) -> Result<(), Failure> {
         self.await_end_of_work(0, "")?;
+        // What the last process has read before it gave up is no idle work.
+        if self.nodes.iter().all(|node| !node.up) {
+            return Ok(());
+        }
         let since = self.now.saturating_sub(WINDOW_S * SECOND);
         let Some(&(at, before)) = self.meter.idle.samples.iter().find(|(at, _)| *at >= since)
         else {
