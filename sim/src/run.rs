@@ -132,7 +132,12 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
     if world.scenario.is_drawn && world.scenario.cluster && world.ledger.tally.acked == 0 {
         world.await_first_acknowledgement(within)?;
     }
-    world.converge(within)?;
+    match world.converge(within) {
+        Err(failure) if failure.check == "converged" && world.enlarge_exhausted_disks() => {
+            world.converge(within)?;
+        }
+        converged => converged?,
+    }
     world.audit_degraded_idle()?;
     world.audit()?;
     world.audit_replays()?;

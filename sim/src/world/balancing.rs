@@ -107,7 +107,6 @@ impl World {
         }
         self.aimed.clear();
         let (mut met_since, mut layouts) = (self.now, Layouts::default());
-        let mut may_enlarge = true;
         loop {
             self.pause(timeline::PERIOD)?;
             let Some(metadata) = self.informed_metadata() else { return Ok(()) };
@@ -143,9 +142,8 @@ impl World {
                 return Ok(());
             }
             if self.now > began + patience && (!is_quiet || unmet.is_some()) {
-                let all = (0..self.scenario.nodes).filter(|_| may_enlarge).collect::<Vec<_>>();
-                if all.into_iter().filter(|id| self.enlarge_if_exhausted(*id)).count() > 0 {
-                    (began, may_enlarge) = (self.now, false);
+                if self.enlarge_exhausted_disks() {
+                    began = self.now;
                     continue;
                 }
                 let (from, to) = (began / MS, self.now / MS);
@@ -155,6 +153,23 @@ impl World {
                 return Err(Failure::new(check, what));
             }
         }
+    }
+
+    /// A scenario's small disk may be unable to hold its replicas, and has no reserve. If that has
+    /// stopped progress, the runbook's remedy is a larger file system. Returns whether one got it.
+    pub fn enlarge_exhausted_disks(&mut self) -> bool {
+        let (scenario, mut has_enlarged) = (&self.scenario, false);
+        for node in self.nodes.iter_mut().filter(|node| node.up) {
+            let platter = &mut node.platter;
+            if scenario.disk_bytes_of(node.id) == Some(platter.capacity)
+                && platter.counts.full > 0
+                && platter.free() < scenario.storage.journal.file_bytes
+            {
+                platter.capacity *= 2;
+                has_enlarged = true;
+            }
+        }
+        self.ledger.tolerates("a small disk that has filled up, and is enlarged", has_enlarged)
     }
 
     /// The names of the active faults, and whether each lasts beyond `end`.

@@ -439,9 +439,6 @@ impl World {
         self.finish_commands();
         for node in 0..self.nodes.len() as u32 {
             self.nodes[node as usize].refusals = 0;
-            if !self.nodes[node as usize].listening {
-                self.enlarge_if_exhausted(node);
-            }
             if !self.nodes[node as usize].up {
                 self.boot(node);
             }

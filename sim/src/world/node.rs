@@ -347,20 +347,6 @@ impl World {
         self.threaten(id);
     }
 
-    /// A scenario's small disk has no reserve, so it can be too full for the next journal file or
-    /// checkpoint. The runbook's remedy is a larger file system. Returns whether it was applied.
-    pub(super) fn enlarge_if_exhausted(&mut self, id: u32) -> bool {
-        let (node, sizes) = (&mut self.nodes[id as usize], &self.scenario.storage);
-        let lacks = sizes.journal.file_bytes.saturating_sub(node.platter.free());
-        let is_exhausted = node.up
-            && lacks > 0
-            && node.platter.counts.full > node.full_at_boot
-            && self.scenario.disk_bytes_of(id).is_some()
-            && sizes.reserve_bytes == 0;
-        node.platter.capacity += if is_exhausted { lacks } else { 0 };
-        self.ledger.tolerates("a full disk without a reserve, which is enlarged", is_exhausted)
-    }
-
     /// Something happens to the process; it takes its turn soon.
     pub(super) fn deliver(&mut self, id: u32, event: Event) {
         let node = &mut self.nodes[id as usize];

@@ -64,7 +64,8 @@ impl World {
         for load in plan.before.iter().filter(|_| is_idle && plan.running.is_empty()) {
             let id = load.node as u32;
             let Some(disk) = self.scenario.disk_bytes_of(id) else { continue };
-            if !load.has_report || !timeline.was(id, State::Well, self.now, SECOND) {
+            let is_enlarged = self.nodes[id as usize].platter.capacity > disk;
+            if is_enlarged || !load.has_report || !timeline.was(id, State::Well, self.now, SECOND) {
                 continue;
             }
             let used = timeline.window(self.now, SECOND).iter().map(|s| s.used[id as usize]);
