@@ -262,7 +262,6 @@ impl Poll {
         let partitions: Vec<FetchPartition> = news.clone().map(partition).collect();
         let news: Vec<Part> = news.map(|(part, _)| *part).collect();
         self.named.retain(|part| !is_full && !news.contains(part));
-        self.named.extend(news.iter().filter(|_| self.names_leader));
         let topic =
             |partitions| FetchTopic { topic: Str::from(name), partitions, ..Default::default() };
         let forget = |partitions| ForgottenTopic {
@@ -291,6 +290,8 @@ impl Poll {
         self.waiting = Some((known.collect(), min_bytes <= 1));
         self.told = if self.uses_sessions { wanted } else { BTreeMap::new() };
         let version = *ctx.chance.pick(&[7, 9, 11, 12]);
+        // The session keeps an epoch for later requests, whatever their version.
+        self.named.extend(news.iter().filter(|_| self.names_leader && version >= 9));
         let mut ask = ctx.ask(&request, version, 0);
         ask.to = to;
         ask.asked.patience = self.wait_ms as u64 * MS;
@@ -314,7 +315,7 @@ impl Poll {
                 return Ok(Outcome::Refused(56));
             }
             Err(code @ (6 | 56)) => return Ok(Outcome::Unknown(code)),
-            Err(FENCED) if asked.version >= 9 && self.named.contains(&part) => {
+            Err(FENCED) if self.named.contains(&part) => {
                 self.told.insert(part, -1); // it is named again, with a newer epoch or none
                 return Ok(Outcome::Refused(FENCED));
             }
