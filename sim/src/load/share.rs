@@ -349,6 +349,9 @@ impl Member {
                 let response: ShareGroupHeartbeatResponse = wire::decoded(body, asked.version)?;
                 match response.error_code {
                     code @ (25 | 69) => Ok(Outcome::Refused(code)),
+                    0 if response.member_epoch != -1 => {
+                        Err(Failure::new("legal_answers", format!("a leave got {response:?}")))
+                    }
                     code => ctx.outcome_at_latest_level(asked, code),
                 }
             }

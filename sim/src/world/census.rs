@@ -134,6 +134,9 @@ impl World {
                     match found.error_code {
                         TRANSACTIONAL_ID_NOT_FOUND => Ok(None),
                         0 if state == "Ongoing" || state.starts_with("Prepare") => Err(state),
+                        0 if state == "Empty" && found.transaction_start_time_ms != -1 => {
+                            Err("Empty, but with a start time".into())
+                        }
                         code => require(code)
                             .map(|()| Some((found.producer_id, found.producer_epoch, state))),
                     }

@@ -102,8 +102,12 @@ impl Trial<'_> {
         }
         // A first claim that was lost before any other object leaves the store empty.
         let first = Owner::key(1);
-        let is_unused =
-            before.owner == 0 || before.bucket.objects.keys().all(|key| key.starts_with("probes/"));
+        let is_unused = before.owner == 0
+            || before
+                .bucket
+                .objects
+                .keys()
+                .all(|key| key.starts_with("probes/") || before.is_foreign(key));
         if before.stored(&first).is_none() || is_unused && before.losses.is_lost(&first) {
             return Ok(());
         }
