@@ -96,6 +96,9 @@ pub struct KafkaLog {
     pub rollbacks: BTreeMap<i64, u64>,
     /// The records before the segments, which stay in the object store.
     pub tiered: Manifest,
+    /// The aborted transactions that begin there and end in the segments: by producer, their first
+    /// offset.
+    pub tiered_aborts: Vec<(i64, u64)>,
 }
 
 /// A topic's name and a partition's index.

@@ -150,6 +150,9 @@ fn copy_from(
     copy.commits = ends.map(|_| Commits::default());
     copy.markers = (!job.from.tiered.chunks.is_empty()).then(FirstMarkers::default);
     let (start, until) = (from.first(), cut.and_then(|cut| cut.end));
+    for (id, first) in from.tiered_aborts.iter().filter(|_| copy.markers.is_some()) {
+        copy.saved.transactions.wrote(*id, Offset(*first));
+    }
     let (mut gap, mut is_compacted) = (None, job.is_compacted);
     let damage = read(host, from, course, &mut |batch, origin| {
         let skipped = copy.saved.end.0.max(start)..batch.base_offset() as u64;
@@ -174,10 +177,10 @@ fn copy_from(
         if is_unexplained {
             gap.get_or_insert(skipped);
         }
-        if is_hole {
-            copy.abort_before(batch)?;
-        }
         let (source, at) = (origin.segment.base, Wall(origin.segment.written_ms));
+        if is_hole {
+            copy.abort_before(batch, start, (source, at))?;
+        }
         match copy.abort_instead(batch).or_else(|| rolled_back(from, batch)) {
             Some(abort) => copy.batch(&abort.view(), source, at)?,
             None => copy.batch(batch, source, at)?,
@@ -303,14 +306,24 @@ impl<'a> Move<'a> {
     }
 
     /// Aborts as many open transactions as the hole before a batch has offsets for markers.
-    fn abort_before(&mut self, next: &BatchView<'_>) -> Result<()> {
-        let room = (next.base_offset() as u64).saturating_sub(self.saved.end.0) as usize;
+    /// `origin` is that batch's segment and time, in case the log begins with the hole at `start`.
+    fn abort_before(
+        &mut self,
+        next: &BatchView<'_>,
+        start: u64,
+        origin: (u64, Wall),
+    ) -> Result<()> {
+        let room = (next.base_offset() as u64).saturating_sub(self.saved.end.0.max(start)) as usize;
         for id in self.saved.transactions.open().take(room).collect::<Vec<_>>() {
+            if self.source.is_none() {
+                self.saved.end = Offset(start);
+                self.saved.history.begin(next.partition_leader_epoch().max(0) as u32, start);
+            }
             self.doubted.push((id, self.saved.transactions.first_of(id).expect("it is open").0));
             let (epoch, coordinator) = self.epochs_of(id);
             let abort =
                 self.stamped(Marker::Abort.batch(next.max_timestamp(), id, epoch, coordinator));
-            let (source, at) = self.source.zip(self.saved.last_append).expect("it has a batch");
+            let (source, at) = self.source.zip(self.saved.last_append).unwrap_or(origin);
             self.batch(&abort.view(), source, at)?;
         }
         Ok(())

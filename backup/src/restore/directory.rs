@@ -7,8 +7,10 @@ use crate::resting::{read_checkpoint, read_journal};
 use anyhow::{Context, Result, anyhow, bail};
 use sordini_core::metadata::{Committed, Metadata, MetadataRecord, TopicId};
 use sordini_core::partition::Saved;
+use sordini_core::partition::aborted::Aborted;
 use sordini_core::partition::hard_state::Kept;
 use sordini_core::seam::NodeId;
+use sordini_log::checkpoint::Section;
 use sordini_log::format::section;
 use sordini_log::segment::OPENED_BYTES_MAX;
 use sordini_log::storage::offline::{self, Contents};
@@ -62,6 +64,8 @@ impl Directory {
             false => metadata.topics().next().map(|topic| topic.partitions[0].replicas[0]),
         };
         let mut histories = histories(&found);
+        let sections = found.sections.iter().filter(|s| s.name == section::PARTITION);
+        let sections: BTreeMap<_, _> = sections.filter_map(|s| Some((s.log?, s))).collect();
         let mut replicas = BTreeMap::new();
         for log in found.logs.iter().filter(|log| log.dir.log != LogId::METADATA) {
             let kept = kept(log);
@@ -71,7 +75,7 @@ impl Directory {
             // An imported partition has no hard state before its first start.
             let epoch = kept.hard.epoch.max(history.last().map_or(0, |(epoch, _)| *epoch));
             let mut learners = kept.hard.configuration.learners.iter();
-            let replica = Replica {
+            let mut replica = Replica {
                 log: KafkaLog {
                     start: log.start.0.max(kept.hard.floor).min(log.end.0),
                     end: log.end.0,
@@ -83,11 +87,34 @@ impl Directory {
                 is_learner: learners.any(|id| Some(id.node) == node && id.life == kept.life),
                 is_removed: node.is_some_and(|node| is_clustered && kept.has_left(node)),
             };
-            replicas.insert((TopicId(log.topic_id), log.partition), replica);
+            let id = TopicId(log.topic_id);
+            if let Some(section) = sections.get(&log.dir.log)
+                && metadata.manifest((id, log.partition as i32)).is_some()
+            {
+                replica.log.tiered_aborts = aborts_at_start(host, section, &replica.log);
+            }
+            replicas.insert((id, log.partition), replica);
         }
         let reach = (own.hard.log_epoch, metadata.end().0);
         Ok(Directory { metadata, node, is_clustered, replicas, reach, lock })
     }
+}
+
+/// The aborted transactions within which a log begins. Should a marker be corrupt, nothing else in
+/// the segments shows that it is missing.
+fn aborts_at_start(host: &dyn Host, section: &Section, log: &KafkaLog) -> Vec<(i64, u64)> {
+    let Some(saved) = Saved::load(section.version, &section.bytes) else { return Vec::new() };
+    let (mut list, start) = (saved.transactions.aborted, Offset(log.first()));
+    let mut spanning: Vec<Aborted> = list.between(start, start).copied().collect();
+    while let Some(file) = list.unread() {
+        if file.first < start {
+            let bytes = host.disk().read(&log.path.join(format!("{}.txnindex", file.segment)));
+            let filed = bytes.ok().and_then(|bytes| file.read(&bytes)).unwrap_or_default();
+            spanning.extend(filed.iter().filter(|one| one.first < start && start <= one.marker));
+        }
+        list.lose(file.segment);
+    }
+    spanning.iter().map(|one| (one.producer_id, one.first.0)).collect()
 }
 
 /// The leader epochs of a log, with their start offsets.
