@@ -1,7 +1,7 @@
 //! A directory as an object store, which several processes may share.
 //!
 //! An object is written to a locked temporary file beside its place, and renamed. A listing removes
-//! what a crash has left: temporary files without a lock, and empty directories. The local store of
+//! what a crash has left: temporary files without a lock, and their directories. The local store of
 //! `object_store` hides such files for ever, and lists in no order.
 
 use crate::failure;
@@ -9,6 +9,7 @@ use crate::location::is_key;
 use crate::mount::Mount;
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use sordini_core::metadata::remote::CHUNK_PREFIX;
 use sordini_core::seam::store::{
     LIST_KEYS_MAX, StoreErrorKind, StoreOk, StoreRequest, StoreResult,
 };
@@ -18,6 +19,8 @@ use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
 
+/// The length of a topic ID in a key.
+const TOPIC_ID_CHARS: usize = 22;
 /// Begins the name of a temporary file. No key has a `#`.
 const TEMPORARY: &str = ".sordini-upload#";
 /// How often a write begins again because a cleanup has removed its new directory or file.
@@ -130,44 +133,40 @@ impl Directory {
 
     fn list(&self, prefix: &str, after: Option<&str>) -> io::Result<StoreOk> {
         let mut keys = Vec::new();
-        self.walk(prefix, after.unwrap_or_default(), !prefix.is_empty(), &mut keys)?;
+        self.walk(prefix, after.unwrap_or_default(), &mut keys)?;
         let has_more = keys.len() > LIST_KEYS_MAX;
         keys.truncate(LIST_KEYS_MAX);
         Ok(StoreOk::Keys { keys, has_more })
     }
 
-    /// Adds keys in ascending order, until there is one more than a page has.
-    fn walk(
-        &self,
-        prefix: &str,
-        after: &str,
-        prunes: bool,
-        keys: &mut Vec<String>,
-    ) -> io::Result<()> {
-        let (children, before) = match self.children(prefix) {
-            Err(error) if is_absent(&error) => return Ok(()),
-            children => (children?, keys.len()),
+    /// Adds keys in ascending order, until there is one more than a page has. Returns whether it has
+    /// removed the directory.
+    fn walk(&self, prefix: &str, after: &str, keys: &mut Vec<String>) -> io::Result<bool> {
+        let (children, mut was_used) = match self.children(prefix) {
+            Err(error) if is_absent(&error) => return Ok(false),
+            children => children?,
         };
+        let before = keys.len();
         for child in children {
             match child.ends_with('/') {
                 _ if keys.len() > LIST_KEYS_MAX => break,
                 true if *child > *after || after.starts_with(&child) => {
-                    self.walk(&child, after, prunes, keys)?
+                    was_used |= self.walk(&child, after, keys)?;
                 }
                 false if *child > *after => keys.push(child),
                 _ => {}
             }
         }
-        // A listing of the root also enters directories that are not ours.
-        if keys.len() == before && !self.is_read_only && prunes {
-            _ = fs::remove_dir(self.root.join(prefix));
-        }
-        Ok(())
+        // Any other empty directory may be somebody else's.
+        let is_ours = !prefix.is_empty() && (was_used || is_of_topic(prefix));
+        let may_remove = is_ours && keys.len() == before && !self.is_read_only;
+        Ok(may_remove && fs::remove_dir(self.root.join(prefix)).is_ok())
     }
 
-    /// The keys and prefixes directly below a prefix, sorted.
-    fn children(&self, prefix: &str) -> io::Result<Vec<String>> {
-        let mut children = Vec::new();
+    /// The keys and prefixes directly below a prefix, sorted, and whether an upload's temporary
+    /// file was removed there.
+    fn children(&self, prefix: &str) -> io::Result<(Vec<String>, bool)> {
+        let (mut children, mut has_removed) = (Vec::new(), false);
         for entry in fs::read_dir(self.root.join(prefix))? {
             let entry = entry?;
             let name = entry.file_name().into_string().unwrap_or_default();
@@ -180,12 +179,20 @@ impl Directory {
                 && let Ok(file) = File::open(entry.path())
                 && file.try_lock_shared().is_ok()
             {
-                _ = fs::remove_file(entry.path());
+                has_removed |= fs::remove_file(entry.path()).is_ok();
             }
         }
         children.sort();
-        Ok(children)
+        Ok((children, has_removed))
     }
+}
+
+/// Whether a prefix is that of a topic's or a partition's chunks or tails.
+fn is_of_topic(prefix: &str) -> bool {
+    let chunks = prefix.strip_prefix("cuts/").unwrap_or(prefix).strip_prefix(CHUNK_PREFIX);
+    chunks.and_then(|rest| rest.split_once('/')).is_some_and(|(id, rest)| {
+        id.len() == TOPIC_ID_CHARS && rest.trim_end_matches('/').bytes().all(|b| b.is_ascii_digit())
+    })
 }
 
 fn sync(directory: &Path) -> io::Result<()> {

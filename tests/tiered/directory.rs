@@ -40,9 +40,14 @@ fn a_listing_removes_what_a_crash_has_left_but_no_running_upload() {
     fs::write(&crashed, "half").expect("written");
     let upload = File::create(&running).expect("created");
     upload.lock().expect("locked");
+    let [own, foreign] = ["topics/AAECAwQFBgcICQoLDA0ODw/0", "topics/cooking/2026"].map(|name| {
+        fs::create_dir_all(root.path().join(name)).expect("created");
+        root.path().join(name)
+    });
     assert!(list(&open(root.path(), true)).is_empty() && crashed.exists());
     assert!(list(&open(root.path(), false)).is_empty());
     assert!(running.exists() && !root.path().join("a/b").exists());
+    assert!(foreign.exists() && !own.parent().expect("its topic").exists());
 }
 
 #[test]
