@@ -146,16 +146,18 @@ impl Copy<'_> {
             at += piece.len() as u64;
             tell(at.saturating_sub(has).min(piece.len() as u64));
         }
-        let indexes = self.read_indexes(segment);
-        let is_named = is_there_still();
-        if !is_named && !pin.as_ref().is_some_and(Pin::is_removed_intact) {
-            return Ok(Copied::Gone);
+        let mut indexes = self.read_indexes(segment);
+        if !is_there_still() {
+            match pin.as_ref().filter(|pin| pin.is_removed_intact()) {
+                Some(pin) => indexes = pin.read_indexes(),
+                None => return Ok(Copied::Gone),
+            }
         }
         target.sync().with_context(named)?;
         if is_shared {
             disk.move_file(&replacement, &to)?;
         }
-        for (name, bytes) in indexes.iter().filter(|_| is_named) {
+        for (name, bytes) in &indexes {
             let new = self.to.join(format!("{name}-new"));
             disk.write(&new, bytes)?;
             disk.move_file(&new, &self.to.join(name))?;
