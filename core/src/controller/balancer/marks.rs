@@ -291,7 +291,12 @@ impl View<'_> {
             None if old.trouble.is_some() => ("may lead again".into(), false),
             _ if old.is_draining && !new.is_draining => ("is no longer drained".into(), false),
             _ if old.unreachable_since_ms.is_some() && verdict.down_ms.is_none() => {
-                ("is reachable again".into(), false)
+                match new.rack.as_ref().filter(|_| new.rack != old.rack) {
+                    Some(rack) => {
+                        (format!("is reachable again, in the shared rack {rack:?}"), false)
+                    }
+                    None => ("is reachable again".into(), false),
+                }
             }
             _ if old.unreachable_since_ms.is_none() && new.unreachable_since_ms.is_some() => {
                 (format!("has been unreachable for {down}"), false)
