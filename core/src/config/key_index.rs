@@ -1,6 +1,6 @@
 //! A hash table of the broker's keys, built by the compiler. The event loop looks some up each turn.
 
-use super::{BROKER_TABLES, Row};
+use super::table::{BROKER_TABLES, Row};
 
 /// A power of two, and at least twice the number of keys.
 const SLOTS: usize = 2048;

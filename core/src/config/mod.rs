@@ -12,6 +12,7 @@ pub mod consumer_groups;
 pub mod fate;
 pub mod group;
 pub mod group_coordinator;
+mod key_index;
 pub mod listener;
 pub mod lookup;
 pub mod remote;

@@ -6,7 +6,6 @@
 
 mod broker;
 mod fixed;
-mod index;
 mod inert;
 mod topic;
 mod unlisted;
@@ -360,7 +359,7 @@ pub fn topic(name: &str) -> Option<&'static Row> {
 
 /// The row of a broker's key, obeyed or not.
 pub fn broker(name: &str) -> Option<&'static Row> {
-    index::find(name)
+    super::key_index::find(name)
 }
 
 /// A broker key as it was given: `[listener.name.LISTENER.[MECHANISM.]]KEY`.
