@@ -66,7 +66,7 @@ impl World {
                     self.store.recover();
                     return Ok(());
                 }
-                Err(why) if why.contains("again") => {}
+                Err(why) if self.may_pass(why) => {}
                 _ => break,
             }
         }
@@ -160,11 +160,17 @@ impl World {
                 // It waits for a recovery point.
                 Ok(StoreReply::Waiting { .. }) if self.may_lack_cuts() => return Ok(()),
                 Ok(StoreReply::Done) => self.pause(SECOND)?,
-                Err(why) if why.contains("again") => {}
+                Err(why) if self.may_pass(why) => {}
                 _ => break,
             }
         }
         Err(failed("clean", &reply))
+    }
+
+    /// Whether an error advises another attempt, or is that of a request which a fault has delayed.
+    fn may_pass(&self, why: &str) -> bool {
+        let since = self.now.saturating_sub(SECOND);
+        why.contains("again") || why.contains("cannot reach") && self.was_store_troubled(since)
     }
 
     fn controller_metadata(&mut self) -> Result<Option<&Metadata>, Failure> {
