@@ -69,6 +69,8 @@ impl World {
         self.lively = false;
         self.recover()?;
         self.stop_balancing()?;
+        // A disk that cannot take a checkpoint tries again for ever, and never comes to rest.
+        self.enlarge_exhausted_disks();
         // An answer that waited for no sync may have come before its batch can be read.
         let synced = |world: &World| world.nodes.iter().all(|node| !node.up || node.has_synced());
         self.run_until(PATIENCE, "liveness", "the sync of acknowledged writes", synced)?;
