@@ -133,7 +133,8 @@ impl Joined {
     ///
     /// A marker removes the question, so a response about a transaction that is over matches no
     /// number. Consent to any repetition counts, or a slow coordinator would always be too late. A
-    /// refusal counts only for the last one: the client may have added the partition since.
+    /// refusal counts only for the last one: the client may have added the partition since. Consent
+    /// stays until the marker, because it is what tells an earlier transaction's marker apart.
     pub fn said(&mut self, join: &Join, done: Result<Offset, Refusal>) -> bool {
         let Producer { id, epoch } = join.producer;
         let Some(question) = self.questions.get_mut(&(id, epoch)) else { return false };
@@ -143,7 +144,7 @@ impl Joined {
             question.interval_ms = (2 * question.interval_ms).min(ASK_AGAIN_MS_MAX);
             return false;
         }
-        let counts = is_overtaken || join.number == last;
+        let counts = is_overtaken || join.number == last && !matches!(question.said, Said::Part(_));
         if counts {
             question.said = done.map_or_else(Said::Refused, Said::Part);
             question.has_own_epoch = join.adds;
@@ -231,6 +232,16 @@ mod tests {
         assert!(joined.ended(WHO.id, Offset(6)));
         joined.said(&question(1), Ok(Offset(5)));
         assert!(!joined.has(WHO), "an answer that comes twice says nothing of what comes next");
+    }
+
+    /// The transaction has timed out by the time that a duplicate of the request arrives.
+    #[test]
+    fn a_refusal_does_not_replace_consent() {
+        let mut joined = Joined::default();
+        joined.ask(WHO, 1, at(0));
+        assert!(joined.said(&question(1), Ok(Offset(5))));
+        assert!(!joined.said(&question(1), Err(Refusal::Fenced)));
+        assert!(!joined.ended(WHO.id, Offset(4)), "an earlier commit would decide this one");
     }
 
     #[test]
