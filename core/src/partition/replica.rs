@@ -291,6 +291,11 @@ impl Partition {
         knows_all.then(|| self.epoch())
     }
 
+    /// Whether this replica leads, and no record of an earlier epoch that it lacks can be committed.
+    pub(crate) fn is_established(&self) -> bool {
+        self.replicated.replica.is_established()
+    }
+
     /// On how many disks a record must be for `acks=all`, if that is more than a majority.
     pub fn copies_wanted(&self) -> Option<usize> {
         let voters = self.replicated.replica.hard().configuration.voters.len();

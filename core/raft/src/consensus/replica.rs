@@ -308,6 +308,13 @@ impl Replica {
         self.serves() && self.high_watermark >= leader.start
     }
 
+    /// Whether a majority has this leader's epoch as its log epoch. Until then a later leader may
+    /// commit older records that this log lacks, even if [`Replica::knows_committed`].
+    pub fn is_established(&self) -> bool {
+        let Role::Leader(leader) = &self.role else { return false };
+        leader.settled.is_some() || self.high_watermark > leader.start
+    }
+
     /// Whether this leader has nothing to say to anybody: a majority and all others that can hear,
     /// as `is_alive` says, have its whole log.
     pub fn rests(&self, is_alive: impl Fn(ReplicaId) -> bool) -> bool {

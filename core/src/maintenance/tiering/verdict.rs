@@ -7,6 +7,7 @@ use crate::metadata::remote::{ChunkId, ChunkName, CutId, Fate};
 use crate::metadata::{FeatureLevel, Metadata, PartitionId};
 use crate::replicas::Replicas;
 use sordini_btree::BTreeSet;
+use sordini_log::LogId;
 use sordini_mutant::mutant;
 
 /// What becomes of a listed object.
@@ -48,7 +49,8 @@ pub(super) struct Judge<'a> {
 }
 
 impl<'a> Judge<'a> {
-    /// None unless this node is the controller.
+    /// None unless this node is the controller, and no cut that a predecessor has proposed can
+    /// still be committed.
     pub fn new(
         cuts: &'a Cuts,
         inherited: &'a Inherited,
@@ -56,7 +58,9 @@ impl<'a> Judge<'a> {
         local: &Local,
     ) -> Option<Judge<'a>> {
         let takes_cuts = local.config.remote.cuts_kept > 0;
-        Some(Judge { schedule: cuts.schedule(replicas)?, inherited, takes_cuts })
+        let schedule = cuts.schedule(replicas)?;
+        let is_final = replicas.partition(LogId::METADATA).is_established();
+        is_final.then_some(Judge { schedule, inherited, takes_cuts })
     }
 
     /// Whether the only recovery points may be those of a predecessor.
