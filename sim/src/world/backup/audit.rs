@@ -130,6 +130,14 @@ impl Promise {
                     .and_modify(|known| known.0 = known.0.max(manifest.start.0));
             }
         }
+        // The directory of a dead node may hold one that no memory shows.
+        let is_hidden = world.scenario.tool == Some(Tool::Restore)
+            && world.scenario.broker.remote.is_enabled
+            && world.members().any(|node| !node.up);
+        for (key, _, partition) in replicas(world).filter(|_| is_hidden) {
+            let requested = world.ledger.requested_start(&partition.name, key.1);
+            promise.offsets.entry(key).and_modify(|known| known.0 = known.0.max(requested));
+        }
         for (id, sent) in world.ledger.sent() {
             let Some(offset) = sent.sure() else { continue };
             let name = world.ledger.topics[usize::from(sent.part.topic.0)].name.clone();
@@ -319,7 +327,9 @@ impl Log {
                 if self.is_hole(*offset) {
                     continue;
                 }
-                return Err(format!("offset {offset} is missing; {end} were committed"));
+                return Err(format!(
+                    "offset {offset} is missing; {end} were committed, and the result has {copy}"
+                ));
             };
             let was_committed = is_visible && record.outcome.is_some_and(|(_, at)| at < end);
             let is_committed = found.outcome.is_some_and(|(is_visible, _)| is_visible);

@@ -196,7 +196,7 @@ impl Trial<'_> {
             log.holes.extend(self.hidden_replacements(*place, &listed));
         }
         if self.access == Access::TakeOver && !is_unclean && excuses.lossy.is_none() {
-            self.check_nothing_later(&original, &restored)?;
+            self.check_nothing_later(&original, &restored, &|place| promise.start(place))?;
         }
         if excuses.lossy.is_none() {
             let promised = |place| promise.start(place)..promise.end(place, &original[&place]);

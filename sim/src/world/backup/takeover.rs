@@ -165,6 +165,7 @@ impl Trial<'_> {
         &self,
         original: &Logs,
         restored: &Logs,
+        start_of: &dyn Fn(PartitionId) -> u64,
     ) -> Result<(), Failure> {
         let (store, mut ends) = (self.machine.store.borrow(), BTreeMap::<_, u64>::new());
         for key in store.listed.1.iter().chain(&store.cuts.named) {
@@ -178,12 +179,13 @@ impl Trial<'_> {
             // A restore moves committed offsets back.
             let log = original.get(&place).filter(|log| !is_internal(&log.name));
             let Some((log, copy)) = log.zip(restored.get(&place)) else { continue };
-            if let Some(offset) = log.lacking(copy).filter(|offset| *offset < end).last()
+            let kept = start_of(place)..end;
+            if let Some(offset) = log.lacking(copy).filter(|offset| kept.contains(offset)).last()
                 && !log.is_hole(offset)
             {
                 return Err(failure(format!(
                     "the store was taken over without --force, but has offset {offset} of {}-{}, \
-                     which the result lacks",
+                     which the result lacks: it has {copy}, and the source {log}",
                     log.name, place.1
                 )));
             }
