@@ -3,6 +3,9 @@
 //! A segment only grows, so what a checkpoint vouches for never changes. One that goes loses its
 //! name first and its bytes afterwards: whoever has read it and still finds the name has read all.
 //! A recreated topic has the same names, so the directory must still be that of the same log.
+//!
+//! The exception is a segment that was deleted while a checkpoint waited for it. Its last batches
+//! are never written, but its file may stay: too short, or with the old bytes of a recycled file.
 
 use super::Known;
 use super::pins::{Pin, Pins};
@@ -10,8 +13,9 @@ use crate::disk::{Disk, File, Mode};
 use crate::owned::{INDEXES, OWNER, segment_of};
 use anyhow::{Context, Result, bail, ensure};
 use sordini_log::checkpoint::SavedLog;
-use sordini_log::{LogId, Segment, directory_owner};
+use sordini_log::{LogId, Segment, SegmentName, directory_owner};
 use sordini_mutant::mutant;
+use sordini_wire::batch::BatchView;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -23,6 +27,10 @@ const PROOF_BYTES: u64 = 4096;
 /// This much is also compared from a segment's last indexed batch on. With the default index
 /// interval, that includes the header and CRC of every later batch.
 const HEADERS_BYTES: u64 = 16 << 10;
+
+/// The segments whose files have once lacked their last batches. If a later checkpoint still names
+/// one, it was not deleted but is damaged.
+pub type Suspects = BTreeSet<(LogId, SegmentName)>;
 
 /// What became of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +69,7 @@ impl Copy<'_> {
     pub fn run(
         &self,
         known: &mut Known,
-        pins: &mut Pins,
+        (pins, suspects): (&mut Pins, &mut Suspects),
         tell: &mut dyn FnMut(u64),
     ) -> Result<Copied> {
         let (disk, id, owner) = (self.disk, self.log.dir.log, self.to.join(OWNER));
@@ -79,7 +87,7 @@ impl Copy<'_> {
             if *has == segment.bytes && disk.exists(&path) {
                 continue;
             }
-            match self.segment(segment, *has, pins.take(id, segment.name()), tell)? {
+            match self.segment(segment, *has, pins.take(id, segment.name()), suspects, tell)? {
                 Copied::Whole => *has = segment.bytes,
                 Copied::Gone => copied = Copied::Gone,
             }
@@ -93,6 +101,7 @@ impl Copy<'_> {
         segment: &Segment,
         has: u64,
         pin: Option<Pin>,
+        suspects: &mut Suspects,
         tell: &mut dyn FnMut(u64),
     ) -> Result<Copied> {
         let (disk, name) = (self.disk, format!("{}.log", segment.name()));
@@ -111,6 +120,9 @@ impl Copy<'_> {
             }
         };
         let is_there_still = || is_current(disk, source, &from, self.log.dir.log);
+        if !has_last_batch(source, segment) && suspects.insert((self.log.dir.log, segment.name())) {
+            return Ok(Copied::Gone);
+        }
         let named = || format!("cannot write {}", to.display());
         let mut target = match disk.open(&to, Mode::Update) {
             Err(error) if error.kind() == ErrorKind::NotFound => disk.create(&to)?,
@@ -221,6 +233,31 @@ fn last_batches(file: &dyn File, segment: &Segment) -> io::Result<[Vec<u8>; 2]> 
         file.read_exact_at(&mut bytes, segment.bytes - back).map(|()| bytes)
     };
     Ok([read(segment.unindexed_bytes.into(), HEADERS_BYTES)?, read(PROOF_BYTES, PROOF_BYTES)?])
+}
+
+/// Whether the file has an intact batch of this segment that ends where the segment does.
+fn has_last_batch(file: &dyn File, segment: &Segment) -> bool {
+    // A cleaned segment is complete before a checkpoint names it.
+    if segment.round > 0 {
+        return true;
+    }
+    let mut at = segment.bytes.saturating_sub(segment.unindexed_bytes.into());
+    while at < segment.bytes {
+        let (mut base, mut length) = ([0; 8], [0; 4]);
+        let read = file.read_exact_at(&mut base, at).and(file.read_exact_at(&mut length, at + 8));
+        let end = at + 12 + u64::from(u32::from_be_bytes(length));
+        let is_own = (segment.base.0..segment.next.0).contains(&u64::from_be_bytes(base));
+        if read.is_err() || !is_own || end > segment.bytes {
+            return false;
+        }
+        if end == segment.bytes {
+            let mut batch = vec![0; (end - at) as usize];
+            return file.read_exact_at(&mut batch, at).is_ok()
+                && BatchView::parse(&batch).is_ok_and(|batch| batch.check_crc().is_ok());
+        }
+        at = end;
+    }
+    true
 }
 
 /// Whether the file still has its name, in a directory that no other log has taken.

@@ -20,7 +20,7 @@ use crate::host::{Host, Total};
 use crate::resting::{Resting, metadata_of, read_journal};
 use crate::{CHECKPOINT_REQUEST, FORMAT_FILE, LOCK_FILE, owned, workers};
 use anyhow::{Context, Result, bail, ensure};
-use files::{Copied, Copy};
+use files::{Copied, Copy, Suspects};
 use pins::Pins;
 use places::Places;
 use sordini_log::checkpoint::{Checkpoint, SavedLog};
@@ -74,7 +74,7 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
     let (mut copied, mut pass) = (0_u64, 0);
     // The logs that have lost files go first, before the broker can remove more of them.
     let mut volatile = BTreeSet::<LogId>::new();
-    let mut pins = Pins::default();
+    let (mut pins, mut suspects) = (Pins::default(), Suspects::new());
     let checkpoint = loop {
         ensure!(
             pass < PASSES_MAX,
@@ -113,12 +113,12 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
         let made = backup.checkpoint.logs.iter().chain(&checkpoint.logs).filter(|log| log.made);
         owned::note(disk, dir, made.map(|log| log.dir.name.to_string()))?;
         let mut gone = Vec::new();
-        let job = vec![(&mut known, &mut pins, &mut gone, &mut copied)];
+        let job = vec![(&mut known, (&mut pins, &mut suspects), &mut gone, &mut copied)];
         workers::run(
             host,
             job,
             Total::Bytes(bytes),
-            |host, (known, pins, gone, copied), course| {
+            |host, (known, (pins, suspects), gone, copied), course| {
                 for &(log, from) in &order {
                     let (from, to) = (&data.join(&*from.name), &dir.join(&*log.dir.name));
                     let mut tell = |more| {
@@ -126,7 +126,7 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
                         course.done.fetch_add(more, Relaxed);
                     };
                     let copy = Copy { disk: host.disk(), from, to, log };
-                    if copy.run(known, pins, &mut tell)? == Copied::Gone {
+                    if copy.run(known, (pins, suspects), &mut tell)? == Copied::Gone {
                         gone.push(log.dir.log);
                     }
                 }
