@@ -73,7 +73,11 @@ impl Knowledge {
             start: partition.log_start(),
             durable_start: node.storage().durable_start(partition.log).min(partition.log_start()),
             end: partition.end(),
-            committed: partition.high_watermark(),
+            // A follower hears of a commit before its own copy is durable.
+            committed: match partition.leads() {
+                Some(_) => partition.high_watermark(),
+                None => partition.high_watermark().min(partition.durable_end()),
+            },
             faulty: node.storage().faulty(partition.log).iter().copied().collect(),
             producers: partition.producers.windows().collect(),
         }

@@ -296,6 +296,11 @@ impl Partition {
         self.replicated.replica.is_established()
     }
 
+    /// Up to where this replica's log is durable.
+    pub(crate) fn durable_end(&self) -> Offset {
+        self.replicated.synced
+    }
+
     /// On how many disks a record must be for `acks=all`, if that is more than a majority.
     pub fn copies_wanted(&self) -> Option<usize> {
         let voters = self.replicated.replica.hard().configuration.voters.len();

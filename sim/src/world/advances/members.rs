@@ -83,9 +83,11 @@ struct Group {
     /// The classic members, with their successful heartbeats since they last joined.
     classic: BTreeMap<Str, Tries>,
     has_had_classic: bool,
-    /// When a classic member last left since the last stored generation. As in Kafka, a failover
-    /// brings it back until its session ends.
-    left_at: Option<Nanos>,
+    /// When a classic member first left since the last stored generation. As in Kafka, a failover
+    /// brings it back until its session ends. A sync in the generation of that time stores nothing.
+    left_at: Option<(Nanos, i32)>,
+    /// The highest generation in a JoinGroup response.
+    generation: i32,
     changes: u64,
 }
 
@@ -242,6 +244,7 @@ impl Groups {
             let group = self.all.entry(q.group_id).or_default();
             group.changes += 1;
             if r.error_code == 0 {
+                group.generation = group.generation.max(r.generation_id);
                 group.classic.remove(&id);
                 let id = identity(q.group_instance_id.as_ref(), &r.member_id);
                 group.classic.insert(id, Tries::default());
@@ -255,12 +258,14 @@ impl Groups {
             }
         } else if let Some((q, r)) = exchange.bodies::<SyncGroupRequest, SyncGroupResponse>() {
             let left_at = &mut self.all.entry(q.group_id).or_default().left_at;
-            left_at.take_if(|at| r.error_code == 0 && *at < exchange.request.at);
+            left_at.take_if(|(at, generation)| {
+                r.error_code == 0 && *at < exchange.request.at && *generation < q.generation_id
+            });
         } else if let Some((q, r)) = exchange.bodies::<LeaveGroupRequest, LeaveGroupResponse>()
             && r.error_code == 0
         {
             let group = self.all.entry(q.group_id).or_default();
-            group.left_at = Some(now);
+            group.left_at = Some((group.left_at.map_or(now, |(at, _)| at), group.generation));
             group.classic.remove(&q.member_id);
             for left in r.members.iter().filter(|member| member.error_code == 0) {
                 let instance = left.group_instance_id.as_ref().filter(|id| !id.is_empty());
@@ -310,7 +315,8 @@ impl Groups {
                 let absent = group.classic.iter().filter(|(id, _)| !joined.contains(*id));
                 let beats = absent.map(|(_, beats)| *beats).fold(Tries::always(now), Tries::least);
                 let wait = delay("group.initial.rebalance.delay.ms");
-                let is_back = group.left_at.is_some_and(|at| at <= world.ledger.causes.failover_at);
+                let is_back =
+                    group.left_at.is_some_and(|(at, _)| at <= world.ledger.causes.failover_at);
                 let allowance = allowance().filter(|_| !is_back).map(|own| own.plus(wait));
                 survey.note(Party::Rebalance(name.clone()), group.changes, allowance, beats);
             }

@@ -3,7 +3,7 @@
 
 use super::layout::{Layout, ids, is_pinned};
 use super::settings::Settings;
-use super::timeline::{PERIOD, State, Timeline};
+use super::timeline::{PERIOD, Sample, State, Timeline};
 use super::{CALM, HARMLESS, NOTICE, REACTION};
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
@@ -340,8 +340,11 @@ impl Case<'_> {
         let length = settings.cooldown.saturating_sub(SECOND + 3 * PERIOD);
         let window = timeline.window(one.at.saturating_sub(SECOND), length);
         let was_down = |id: &&u32| {
+            // A node that has yet to join has no outage.
+            let is_down = |sample: &&Sample| sample.states[**id as usize] == State::Down;
+            let joined = timeline.samples().iter().find(|s| !is_down(s)).map_or(one.at, |s| s.at);
             !self.before.lost.contains(*id)
-                && window.iter().filter(|s| s.states[**id as usize] == State::Down).count() >= 2
+                && window.iter().filter(|s| s.at > joined).filter(is_down).count() >= 2
         };
         match self.layout.nodes.keys().find(was_down) {
             Some(id) if goal >= Goal::LeaderLoad => Err(format!("node {id} has just been down")),
