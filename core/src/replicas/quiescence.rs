@@ -53,7 +53,9 @@ impl NodeWatch {
         // Only the loss of a node that was heard wakes its followers.
         let is_watched = self.alive.get(&from).is_some_and(Option::is_some);
         let is_current = leader == Some(from) && replica.epoch() == epoch;
-        if is_watched && is_current && replica.is_whole_at(end.0) {
+        // Producer state is fetched and installed only on an Append.
+        let is_complete = replica.is_whole_at(end.0) && partition.lacks().is_none();
+        if is_watched && is_current && is_complete {
             active.forget(log);
         }
     }
