@@ -56,8 +56,9 @@ pub(crate) struct Transfers {
     displaced: BTreeSet<LogId>,
     /// The pass over them, a slice in each tick.
     rebalance: Scan<LogId>,
-    /// Logs whose last transfer timed out, and when the next may begin.
-    retry_at: BTreeMap<LogId, Mono>,
+    /// Logs whose last transfer timed out, and when the next may begin. The flag tells whether it
+    /// was urgent: otherwise it delays no urgent one.
+    retry_at: BTreeMap<LogId, (Mono, bool)>,
     rebalance_at: Option<Mono>,
     /// When a shutdown stops waiting for transfers.
     stop_at: Option<Mono>,
@@ -171,7 +172,7 @@ impl Transfers {
         limits: &Limits,
         now: Mono,
     ) {
-        self.retry_at.retain(|_, at| *at > now);
+        self.retry_at.retain(|_, (at, _)| *at > now);
         if self.urgent.is_empty() && !self.unsuited.is_running() {
             if successors.health.is_fit_to_lead() {
                 self.urgent = self.unsuited_logs(successors).collect();
@@ -246,7 +247,8 @@ impl Transfers {
         to: ReplicaId,
         is_urgent: bool,
     ) -> bool {
-        if self.has(log) || self.retry_at.contains_key(&log) {
+        let must_wait = |(_, was_urgent): &(Mono, bool)| *was_urgent || !is_urgent;
+        if self.has(log) || self.retry_at.get(&log).is_some_and(must_wait) {
             return false;
         }
         let (epoch, due) =
@@ -273,7 +275,7 @@ impl Transfers {
             if is_late && !has_successor && !transfer.is_urgent {
                 // It has cost an outage, and this node may win the next election.
                 let retry_at = now.after_ms(RETRY_PREFERRED_MS);
-                self.retry_at.insert(log, retry_at);
+                self.retry_at.insert(log, (retry_at, false));
             }
             return if is_late || has_successor { self.end(log) } else { Advance::Waiting };
         }
@@ -299,7 +301,7 @@ impl Transfers {
         }
         marks.mark(Mark::TransferTimedOut);
         let retry_ms = if transfer.is_urgent { RETRY_MS } else { RETRY_PREFERRED_MS };
-        self.retry_at.insert(log, now.after_ms(retry_ms));
+        self.retry_at.insert(log, (now.after_ms(retry_ms), transfer.is_urgent));
         self.end(log)
     }
 
