@@ -280,6 +280,15 @@ impl Controller {
         let metadata = &replicas.partition(LogId::METADATA).replicated.replica;
         let members = metadata.hard().configuration.clone();
         let level = local.common_level(peers, members.members().iter().map(|id| id.node));
+        let mut nodes = members.members().into_iter().map(|id| id.node);
+        if let Some(node) = nodes.find(|node| !is_named && local.levels_of(peers, *node).is_none())
+        {
+            ctx.facts.push(Fact::Warning(format!(
+                "node {} is unreachable while the cluster forms, so the cluster starts at feature \
+                 level {level}. Once it is back, run `sordini cluster features --upgrade`",
+                node.0
+            )));
+        }
         self.propose(replicas, local, peers, drafting, ctx, |admin| {
             if !is_named {
                 admin.found_cluster();
