@@ -82,6 +82,11 @@ const INVALID_CONFIG: i16 = ErrorCode::INVALID_CONFIG.0;
 
 /// What a client does.
 pub trait Load: fmt::Debug + Send + Sync {
+    /// Whether it keeps moving replicas or leaderships.
+    fn moves_leaders(&self) -> bool {
+        false
+    }
+
     /// A copy, for a world that is forked.
     fn fork(&self) -> Box<dyn Load>;
     /// One more operation is wanted; `desk.chance` is this operation's own stream.

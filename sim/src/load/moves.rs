@@ -93,6 +93,10 @@ impl Moves {
 }
 
 impl Load for Moves {
+    fn moves_leaders(&self) -> bool {
+        true
+    }
+
     fn fork(&self) -> Box<dyn Load> {
         Box::new(self.clone())
     }

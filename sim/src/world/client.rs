@@ -147,6 +147,11 @@ impl Client {
         self.load.is_finished()
     }
 
+    /// See [`Load::moves_leaders`].
+    pub fn moves_leaders(&self) -> bool {
+        self.load.moves_leaders()
+    }
+
     /// Bytes that may be on their way to it, if not what is usual.
     pub fn window(&self) -> Option<u64> {
         self.spec.window

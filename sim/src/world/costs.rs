@@ -306,9 +306,11 @@ impl World {
         let (unsent, size) = (replica.unsent, stored.max(replica.appended).max(len));
         // A chunk, a tail, a client and each follower may have a read in flight.
         let readers = 2 + self.nodes.len() as u64;
-        // A replica that repairs a segment asks for each corrupt range by itself.
-        let has_many_readers =
-            self.lively || self.nodes.iter().any(|node| node.platter.counts.bites > 0);
+        // A replica that repairs a segment asks for each corrupt range by itself, and each lost
+        // chunk is read by itself.
+        let has_many_readers = self.lively
+            || self.store.losses.has(crate::store::objects::Kind::Chunk)
+            || self.nodes.iter().any(|node| node.platter.counts.bites > 0);
         let (measure, times) = if has_many_readers {
             (Measure::Rereads, 100)
         } else {

@@ -6,6 +6,7 @@ use crate::mirroring::{Side, kafka};
 use bytes::Bytes;
 use sordini_core::base::mirror::{CREDENTIALS_TAG, MirrorCommand, MirrorOverview, MirrorReply};
 use sordini_core::base::mirror::{MirrorStatus, from_tags, to_tags};
+use sordini_core::metadata::FeatureLevel;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
@@ -18,7 +19,9 @@ use sordini_wire::message::delete_topics::{
 };
 use sordini_wire::message::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
 use sordini_wire::message::incremental_alter_configs as alter;
-use sordini_wire::message::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
+use sordini_wire::message::update_features::{
+    FeatureUpdateKey, UpdateFeaturesRequest, UpdateFeaturesResponse,
+};
 use sordini_wire::primitive::{Str, Uuid};
 
 const TIMEOUT_MS: i32 = 1000;
@@ -48,9 +51,27 @@ pub(super) async fn command(
         code => Err(code.0),
     };
     let reply = client.call((side, Server::Any), 1, &request, read).await.ok()?;
-    // A node that has just started may not know the cluster's level yet.
+    // A founder was down while the cluster formed, or a node does not know the level yet.
+    if reply.as_ref().is_err_and(|why| why.contains("needs feature level")) {
+        upgrade(client, side).await;
+        return None;
+    }
     Some(reply)
-        .filter(|reply| !reply.as_ref().is_err_and(|why| why.contains("needs feature level")))
+}
+
+/// The remedy that the refusal names. Whether it has worked shows in the next reply.
+async fn upgrade(client: &mut Client<'_, '_>, side: Side) {
+    let update = FeatureUpdateKey {
+        feature: FeatureLevel::NAME.into(),
+        max_version_level: FeatureLevel::LATEST.0 as i16,
+        upgrade_type: 1,
+        ..Default::default()
+    };
+    let feature_updates = vec![update];
+    let request =
+        UpdateFeaturesRequest { timeout_ms: TIMEOUT_MS, feature_updates, ..Default::default() };
+    let read = |response: UpdateFeaturesResponse| checked(response.error_code, ());
+    _ = client.call((side, Server::Any), 1, &request, read).await;
 }
 
 async fn overview(client: &mut Client<'_, '_>, side: Side) -> Option<MirrorOverview> {

@@ -365,7 +365,9 @@ impl Case<'_> {
                 continue;
             };
             let window = timeline.window(at, REPORT_AGE);
-            let used = window.iter().map(|sample| sample.used[id as usize]).min().unwrap_or(0);
+            // A report can be newer than the last sample.
+            let latest = disk.saturating_sub(self.world.nodes[id as usize].platter.free());
+            let used = window.iter().map(|sample| sample.used[id as usize]).fold(latest, u64::min);
             // Unless space was freed, that is from before the copies that have begun since.
             let is_first = window[0].used[id as usize] <= used + disk / 100;
             let copies = || after.own_running().filter(|other| other.added().any(|to| to == id));

@@ -64,7 +64,11 @@ impl World {
                     if why.contains("nothing of this cluster") && self.store.is_unrelated() =>
                 {
                     self.store.recover();
-                    return Ok(());
+                    // An interrupted move may have committed a claim that this store lacks.
+                    let claim = self.controller_metadata()?.and_then(|m| m.store_owner());
+                    if claim.is_none_or(|claim| claim.number == number) {
+                        return Ok(());
+                    }
                 }
                 Err(why) if self.may_pass(why) => {}
                 _ => break,
