@@ -47,6 +47,8 @@ fn a_listing_removes_what_a_crash_has_left_but_no_running_upload() {
     assert!(list(&open(root.path(), true)).is_empty() && crashed.exists());
     assert!(list(&open(root.path(), false)).is_empty());
     assert!(running.exists() && !root.path().join("a/b").exists());
+    let topics = StoreRequest::List { prefix: "topics/".into(), after: None };
+    open(root.path(), false).execute(topics).expect("a listing");
     assert!(foreign.exists() && !own.parent().expect("its topic").exists());
 }
 
