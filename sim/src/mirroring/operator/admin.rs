@@ -126,6 +126,10 @@ pub(super) async fn create_topic(client: &mut Client<'_, '_>, name: &'static str
         && code != ErrorCode::TOPIC_ALREADY_EXISTS
     {
         client.pair().awaited = format!("the creation of {name}: {code:?}");
+        // Tiered storage needs a feature level too.
+        if code == ErrorCode::INVALID_CONFIG {
+            upgrade(client, Side::Old).await;
+        }
         client.sleep(50).await;
     }
 }
