@@ -28,7 +28,7 @@ fn a_node_can_be_rolled_back_until_the_level_is_raised() {
     let mut cluster = SecuredCluster::found(|_, id| if id == 3 { old() } else { Vec::new() });
     cluster.ok(1, "topic create orders --replicas 3", "");
     cluster.ok(1, "produce orders", "mixed\n");
-    wait_for(&cluster, &json!([1, [4, 4, 1]]));
+    wait_for(&cluster, &json!([1, [5, 5, 1]]));
     let refused = cluster.run(3, "cluster features --upgrade", "");
     let why = text(&refused.stderr);
     assert!(!refused.status.success() && why.contains("node 3 supports only"), "{why}");
@@ -36,18 +36,18 @@ fn a_node_can_be_rolled_back_until_the_level_is_raised() {
     cluster.restart(3, &[]);
     cluster.restart(2, &old());
     cluster.ok(2, "produce orders", "rolled back\n");
-    wait_for(&cluster, &json!([1, [4, 1, 4]]));
+    wait_for(&cluster, &json!([1, [5, 1, 5]]));
     cluster.restart(2, &[]);
     assert!(cluster.ok(2, "cluster features --upgrade --dry-run", "").contains("can be raised"));
-    wait_for(&cluster, &json!([1, [4, 4, 4]]));
+    wait_for(&cluster, &json!([1, [5, 5, 5]]));
 
     let why = text(&cluster.run(1, "consume orders --share workers", "").stderr);
     assert!(why.contains("feature level 3"), "{why}");
 
     // Both others have met node 3's new release, so it need not be up.
     cluster.stop(3);
-    assert!(cluster.ok(2, "cluster features --upgrade", "").contains("from 1 to 4"));
-    wait_for(&cluster, &json!([4, [4, 4, null]]));
+    assert!(cluster.ok(2, "cluster features --upgrade", "").contains("from 1 to 5"));
+    wait_for(&cluster, &json!([5, [5, 5, null]]));
     cluster.ok(1, "group reset workers --share --topic orders --to beginning --execute", "");
     assert_eq!(cluster.ok(1, "consume orders --share workers", ""), "mixed\nrolled back\n");
     let why = text(&cluster.run(1, "cluster features --upgrade 1", "").stderr);
@@ -60,7 +60,7 @@ fn a_node_can_be_rolled_back_until_the_level_is_raised() {
     cluster.stop(3);
     let before = contents(&cluster.dir().join("3"));
     let why = cluster.refusal(3, &old());
-    assert!(why.contains("the data directory is at level 4"), "{why}");
+    assert!(why.contains("the data directory is at level 5"), "{why}");
     assert!(contents(&cluster.dir().join("3")) == before, "it has written nothing");
     assert_eq!(
         cluster.ok(1, "consume orders --from beginning", ""),

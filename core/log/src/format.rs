@@ -89,11 +89,14 @@ pub const FORMATS: &[Format] = &[
         (Part::Record(52), 0),
     ] },
     // Written only from feature level 4 on, as are further keys of group configs.
-    Format { released: None, parts: &[
+    Format { released: Some("9c382412"), parts: &[
         (Part::ShareWindow, 1),
         (Part::Section(section::METADATA), 5), (Part::Record(53), 0),
         (Part::Section(section::METADATA), 6), (Part::Record(60), 0),
         (Part::Section(section::METADATA), 7), (Part::Record(70), 0),
+    ] },
+    // Written only from feature level 5 on.
+    Format { released: None, parts: &[
     ] },
 ];
 
@@ -158,7 +161,8 @@ mod tests {
 
     /// CRC-32 of each released format, as Rust prints its parts. A new one gets a line at its
     /// release; no line ever changes.
-    const RELEASED: [u32; 4] = [2_462_573_242, 548_479_919, 1_268_253_691, 865_318_424];
+    const RELEASED: [u32; 5] =
+        [2_462_573_242, 548_479_919, 1_268_253_691, 865_318_424, 3_996_090_651];
 
     #[test]
     fn a_released_format_stays_as_it_is() {

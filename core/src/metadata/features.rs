@@ -42,7 +42,7 @@ impl FeatureLevel {
     /// Mirrors and fences; version 7 of the metadata section.
     pub const MIRRORING: FeatureLevel = FeatureLevel(4);
     /// The highest level that this build supports. Nothing may be gated on it, because it moves.
-    pub const LATEST: FeatureLevel = FeatureLevel(4);
+    pub const LATEST: FeatureLevel = FeatureLevel(5);
 
     /// The level from which a group config may be set. The lists of released levels are closed, so
     /// a new key is gated without being named here.

@@ -46,16 +46,16 @@ fn a_new_broker_has_the_latest_level_and_no_feature_can_be_lowered() {
         ("transaction.version", [2; 3]),
         ("share.version", [1; 3]),
         ("streams.version", [1; 3]),
-        ("sordini.version", [1, 4, 4]),
+        ("sordini.version", [1, 5, 5]),
     ];
     assert_eq!(features(&mut rig), expected.map(|(name, levels)| (name.to_owned(), levels)));
-    let same = [("sordini.version", 4, 1), ("share.version", 1, 1), ("kraft.version", 0, 2)];
+    let same = [("sordini.version", 5, 1), ("share.version", 1, 1), ("kraft.version", 0, 2)];
     assert_eq!(update(&mut rig, &same).0, 0);
     for (wanted, cause) in [
         (("sordini.version", 1, 3), "cannot be lowered"),
         (("sordini.version", -1, 1), "cannot be lowered"),
-        (("sordini.version", 5, 1), "supports feature levels 1 to 4"),
-        (("sordini.version", 5, 2), "no downgrade"),
+        (("sordini.version", 6, 1), "supports feature levels 1 to 5"),
+        (("sordini.version", 6, 2), "no downgrade"),
         (("sordini.version", 4, 9), "unknown upgrade type"),
         (("transaction.version", 1, 2), "only level 2"),
         (("share.version", 0, 2), "only level 1"),
