@@ -4,7 +4,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>sordini</groupId>
   <artifactId>sordini-test</artifactId>
-  <version>0.1.0</version>
+  <version>0.6.0</version>
   <name>Sordini test broker</name>
   <description>In-memory Kafka-compatible brokers with fault injection, for JUnit 5 and 6</description>
   <licenses>

@@ -32,7 +32,7 @@
     <dependency>
       <groupId>sordini</groupId>
       <artifactId>sordini-test</artifactId>
-      <version>0.1.0</version>
+      <version>0.6.0</version>
       <scope>test</scope>
     </dependency>
   </dependencies>
