@@ -20,7 +20,7 @@ pub fn read(path: impl AsRef<Path>) -> String {
 /// The folders and pages at the root. Whatever else is there is a user's: the README's examples
 /// leave files in the clone. Git cannot tell, since a source archive has no repository.
 const TOP_LEVEL: &str = "backup broker client clients core disk docs examples http net package \
-    scenarios sim src store tests ARCHITECTURE.md CONTRIBUTING.md README.md SECURITY.md";
+    scenarios sim src store tests ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md README.md SECURITY.md";
 
 /// Whether a file or folder is the project's, and not made by a tool or a user.
 fn is_ours(path: &Path) -> bool {
