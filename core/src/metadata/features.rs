@@ -41,6 +41,8 @@ impl FeatureLevel {
     pub const BALANCING: FeatureLevel = FeatureLevel(4);
     /// Mirrors and fences; version 7 of the metadata section.
     pub const MIRRORING: FeatureLevel = FeatureLevel(4);
+    /// The topic key `deletion.protection`, which earlier releases would not obey.
+    pub const DELETION_PROTECTION: FeatureLevel = FeatureLevel(5);
     /// The highest level that this build supports. Nothing may be gated on it, because it moves.
     pub const LATEST: FeatureLevel = FeatureLevel(5);
 

@@ -165,9 +165,10 @@ impl MirrorState {
 
 /// Whether a topic config describes this cluster's own replicas and disks, and so is not copied.
 pub fn is_local_key(key: &str) -> bool {
-    const KEYS: [&str; 6] = [
+    const KEYS: [&str; 7] = [
         "balance",
         "batch.check",
+        "deletion.protection",
         "leader.racks",
         "min.insync.replicas",
         "replication.factor",
