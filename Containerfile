@@ -12,6 +12,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
     && rm -rf /var/lib/apt/lists/*
 COPY src/image /tmp/image
 RUN /tmp/image/install.sh && rm -r /tmp/image
+COPY LICENSE package/THIRD-PARTY-NOTICES /usr/share/doc/sordini/
 COPY --from=build /sordini/target/release/sordini /usr/local/bin/sordini
 USER 1000
 WORKDIR /home/appuser

@@ -46,6 +46,8 @@ jobs:
         run: |
           rustup toolchain install --no-self-update
           rustup target add "$TARGET"
+          package/version.py --check
+          package/notices.py --check
           cargo build --release --locked --bin sordini --target "$TARGET"
       - uses: actions/upload-artifact@v4
         with:

@@ -68,6 +68,11 @@
         <includes><include>LICENSE</include></includes>
         <targetPath>META-INF</targetPath>
       </resource>
+      <resource>
+        <directory>${project.basedir}/../../package</directory>
+        <includes><include>THIRD-PARTY-NOTICES</include></includes>
+        <targetPath>META-INF</targetPath>
+      </resource>
     </resources>
     <plugins>
       <plugin>

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from .archive import File, Files, below, copy, program, tar_gz, tree, zip_of
 from .binary import Binary, ReleaseError
-from .source import LICENSE, ROOT, VERSION, Release, toml_value
+from .source import LICENSE, NOTICES, ROOT, VERSION, Release, toml_value
 
 # process.platform and process.arch
 NODE_NAMES = {"linux": "linux", "macos": "darwin", "x86_64": "x64", "aarch64": "arm64"}
@@ -64,7 +64,7 @@ def make_wheels(release: Release) -> list[Path]:
         f"Summary: {toml_value(project, 'description')}",
         f"Requires-Python: {toml_value(project, 'requires-python')}",
         f"License-Expression: {toml_value(project, 'license')}",
-        "License-File: LICENSE",
+        *(f"License-File: {name}" for name in toml_value(project, "license-files")),
         *(f"Classifier: {one}" for one in toml_value(project, "classifiers")),
     )
     made = []
@@ -77,7 +77,7 @@ def make_wheels(release: Release) -> list[Path]:
             f"{info}/METADATA": metadata,
             f"{info}/WHEEL": lines("Wheel-Version: 1.0", "Root-Is-Purelib: false", *tags),
             f"{info}/entry_points.txt": lines("[pytest11]", f"{plugin} = {plugin}"),
-            f"{info}/licenses/LICENSE": LICENSE,
+            **below(f"{info}/licenses", NOTICES | {"LICENSE": LICENSE}),
         }
         record = [record_line(name, file.content) for name, file in files.items()]
         files[f"{info}/RECORD"] = lines(*record, f"{info}/RECORD,,")
@@ -98,7 +98,7 @@ def make_npm(release: Release) -> list[Path]:
     # A `libc` also excludes macOS.
     if all(binary.loader for binary in binaries):
         manifest["libc"] = sorted({binary.runtime for binary in binaries})
-    files = {"package.json": lines(json.dumps(manifest, indent=2)), "LICENSE": LICENSE}
+    files = {"package.json": lines(json.dumps(manifest, indent=2)), "LICENSE": LICENSE, **NOTICES}
     for name in manifest["files"]:
         path = source / name
         files |= below(name, tree(path)) if path.is_dir() else {name: copy(path)}
@@ -115,12 +115,14 @@ def make_jar(release: Release) -> list[Path]:
     checkout, name = release.stage / "java", f"sordini-test-{VERSION}.jar"
     shutil.copytree(ROOT / "clients/java", checkout / "clients/java")
     shutil.copy(ROOT / "LICENSE", checkout)
+    (checkout / "package").mkdir()
+    shutil.copy(ROOT / "package/THIRD-PARTY-NOTICES", checkout / "package")
     command = ["mvn", "-q", "-B", "-f", "clients/java/pom.xml", "-Denforcer.skip", "package"]
     if subprocess.run(command, cwd=checkout).returncode != 0:
         raise ReleaseError("Maven failed; it needs a JDK 17 or newer")
     built = checkout / "target/java" / name
     if not built.exists():
-        raise ReleaseError(f"set the version in clients/java/pom.xml to {VERSION}")
+        raise ReleaseError(f"clients/java/pom.xml is not at {VERSION}; run package/version.py")
     with zipfile.ZipFile(built) as jar:
         files = {entry: File(jar.read(entry)) for entry in jar.namelist()}
     for binary in release.binaries:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from .archive import MTIME, File, Files, below, compress, copy, program, tar_gz
 from .binary import Binary
-from .source import LICENSE, ROOT, VERSION, Release, monitoring
+from .source import LICENSE, NOTICES, ROOT, VERSION, Release, monitoring
 
 CONFIG = "etc/sordini/server.properties"
 # With a tilde, a pre-release sorts before its release.
@@ -62,7 +62,7 @@ def make(release: Release) -> list[Path]:
             "usr/share/fish/vendor_completions.d/sordini.fish": release.completion("fish"),
             "usr/share/zsh/vendor-completions/_sordini": release.completion("zsh"),
             **below("usr/share/man/man1", pages),
-            **below("usr/share/doc/sordini", monitoring() | {"copyright": LICENSE}),
+            **below("usr/share/doc/sordini", monitoring() | NOTICES | {"copyright": LICENSE}),
         }
         members = {
             "debian-binary": b"2.0\n",

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from .archive import File, below, program, tar_gz, tree
 from .binary import ReleaseError
-from .source import ROOT, VERSION, Release
+from .source import LICENSE, NOTICES, ROOT, VERSION, Release
 
 
 def containerfile() -> File:
@@ -27,5 +27,6 @@ def make(release: Release) -> list[Path]:
         return []
     # Docker and Podman both look for this name.
     files = {"Dockerfile": containerfile(), **below("src/image", tree(ROOT / "src/image"))}
+    files |= {"LICENSE": LICENSE, **below("package", NOTICES)}
     files |= {f"bin/{binary.debian_cpu}/sordini": program(binary.path) for binary in binaries}
     return [release.write(f"sordini-{VERSION}-image-context.tar.gz", tar_gz(files))]

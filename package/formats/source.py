@@ -27,6 +27,7 @@ def toml_value(file: str, key: str) -> Any:  # noqa: ANN401
 
 VERSION: str = toml_value("Cargo.toml", "version")
 LICENSE = copy(ROOT / "LICENSE")
+NOTICES = {"THIRD-PARTY-NOTICES": copy(ROOT / "package/THIRD-PARTY-NOTICES")}
 
 
 @dataclass

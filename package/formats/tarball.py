@@ -5,11 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 
 from .archive import below, copy, program, tar_gz
-from .source import LICENSE, ROOT, VERSION, Release, monitoring
+from .source import LICENSE, NOTICES, ROOT, VERSION, Release, monitoring
 
 
 def make(release: Release) -> list[Path]:
-    documents = monitoring() | {"LICENSE": LICENSE}
+    documents = monitoring() | NOTICES | {"LICENSE": LICENSE}
     for name in ("server.properties", "sordini.service", "sordini@.service"):
         documents[name] = copy(ROOT / "package" / name)
     shared = {

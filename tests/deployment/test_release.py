@@ -100,6 +100,21 @@ class Release(unittest.TestCase):
         self.release(binaries[::-1], *WITHOUT_JAR)
         self.assertEqual(self.one("SHA256SUMS").read_text(), sums)
 
+    def test_each_package_has_the_license_and_the_third_party_notices(self) -> None:
+        self.release([elf(X86_64)], *WITHOUT_JAR)
+        texts = {(ROOT / name).read_bytes() for name in ("LICENSE", "package/THIRD-PARTY-NOTICES")}
+        packages = list(self.out.glob("sordini*"))
+        self.assertEqual(len(packages), len(WITHOUT_JAR))
+        for path in packages:
+            if path.suffix == ".whl":
+                with zipfile.ZipFile(path) as wheel:
+                    contents = set(map(wheel.read, wheel.namelist()))
+            else:
+                whole = path.read_bytes()
+                start = whole.index(b"data.tar.gz") + 60 if path.suffix == ".deb" else 0
+                contents = set(untar(whole[start:]).values())
+            self.assertTrue(texts <= contents, path.name)
+
     def test_packages_declare_what_a_dynamic_binary_needs(self) -> None:
         self.release([elf(X86_64, GLIBC, "libgcc_s.so.1")], *WITHOUT_JAR)
         self.assertEqual(self.wheel_tags(), {"manylinux_2_34_x86_64"})

@@ -49,6 +49,11 @@ class Image:
             if instruction == "COPY" and rest.startswith("--from=build "):
                 (root / rest.split()[-1][1:]).parent.mkdir(parents=True, exist_ok=True)
                 shutil.copy(PROGRAM, root / rest.split()[-1][1:])
+            elif instruction == "COPY" and rest.endswith("/"):
+                *sources, target = rest.split()
+                (root / target[1:]).mkdir(parents=True, exist_ok=True)
+                for source in sources:
+                    shutil.copy(ROOT / source, root / target[1:])
             elif instruction == "COPY":
                 source, target = rest.split()
                 shutil.copytree(ROOT / source, root / target[1:])
