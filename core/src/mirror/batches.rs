@@ -7,6 +7,7 @@ use sordini_log::clean::RecentBatches;
 use sordini_log::segment::OPENED_BYTES_MAX;
 use sordini_mutant::mutant;
 use sordini_wire::batch::{Batch, BatchError, BatchView};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 /// The longest gap. It takes one empty batch for each 2^31 offsets.
 const GAP_MAX: u64 = 1 << 43;
@@ -58,10 +59,24 @@ pub(super) fn gap(from: u64, to: u64, leader_epoch: i32) -> Result<Vec<Batch>, C
     Ok(batches)
 }
 
-/// The offset and a checksum of each readable record from `from` on. It is the same in the source
-/// and in the copy, however either has compacted or split the batch.
-pub(super) fn fingerprints(batch: &Batch, from: u64) -> Vec<(u64, u32)> {
-    let Ok(records) = batch.records(OPENED_BYTES_MAX) else { return Vec::new() };
+/// What is compared of a record. It is the same in the source and in the copy, however either has
+/// compacted or split the batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Fingerprint {
+    pub offset: u64,
+    pub checksum: u32,
+    /// A hash of its key. Markers have none.
+    pub key: Option<u64>,
+    /// The timestamp of a tombstone.
+    pub deleted_at: Option<i64>,
+}
+
+/// The records from `from` on; none if the batch cannot be opened.
+pub(super) fn fingerprints(batch: &Batch, from: u64) -> Option<Vec<Fingerprint>> {
+    if batch.records_count() == 0 {
+        return Some(Vec::new());
+    }
+    let records = batch.records(OPENED_BYTES_MAX).ok()?;
     let wanted =
         records.views().map_while(Result::ok).filter(|record| record.offset >= from as i64);
     let fingerprint = wanted.map(|record| {
@@ -73,9 +88,15 @@ pub(super) fn fingerprints(batch: &Batch, from: u64) -> Vec<(u64, u32)> {
             hasher.update(&field.map_or(-1, |bytes| bytes.len() as i64).to_be_bytes());
             hasher.update(field.unwrap_or_default());
         }
-        (record.offset as u64, hasher.finalize())
+        let key = record.key.filter(|_| !batch.attributes().control());
+        Fingerprint {
+            offset: record.offset as u64,
+            checksum: hasher.finalize(),
+            key: key.map(|key| BuildHasherDefault::<DefaultHasher>::new().hash_one(key)),
+            deleted_at: record.value.is_none().then_some(record.timestamp),
+        }
     });
-    fingerprint.collect()
+    Some(fingerprint.collect())
 }
 
 #[cfg(test)]

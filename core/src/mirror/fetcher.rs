@@ -3,8 +3,9 @@
 use super::Env;
 use super::copier::{Copier, Route};
 use super::link::{Link, Owner, Shared};
+use super::locator::Locator;
 use super::port::{Lane, Source};
-use super::view::{Absence, Locator, View};
+use super::view::{Absence, View};
 use crate::base::mirror::Cause;
 use crate::base::mirror::messages::CopiedEnd;
 use sordini_btree::{BTreeMap, BTreeSet};
@@ -16,6 +17,8 @@ const RESPONSE_BYTES_MAX: u64 = 8 << 20;
 const RESPONSE_BYTES_MIN: u64 = 64 << 10;
 /// So many copiers read their last records at a time.
 const READERS_MAX: usize = 16;
+/// The most comparisons that hold many keys at a time.
+const WIDE_MAX: usize = 4;
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
@@ -109,6 +112,7 @@ impl Fetcher {
                 }
                 None
             });
+            self.shared.is_stale |= route.is_some() && copier.confirmed.is_none();
             if route != copier.route {
                 copier.distrust();
                 copier.route = route;
@@ -134,15 +138,20 @@ impl Fetcher {
         }
         self.read_tails(env);
         let (asked, misses) = self.located;
-        let due = asked.after_ms(env.interval_ms(100) << misses.min(6));
-        if self.shared.is_stale && self.locator.is_idle() && env.is_due(due) {
+        // A deposed leader returns no error, so the view is also renewed periodically.
+        let due = asked.after_ms(match self.shared.is_stale {
+            true => env.interval_ms(100) << misses.min(6),
+            false => env.interval_ms(1),
+        });
+        let is_needed = self.shared.is_stale || !self.links.is_empty();
+        if is_needed && self.locator.is_idle() && env.is_due(due) {
             self.locate(env, source);
         }
     }
 
     fn locate(&mut self, env: &mut Env<'_, '_>, source: &Source) {
         let (asked, misses) = self.located;
-        let is_again = env.now().ms_since(asked) < 2 * env.interval_ms(1);
+        let is_again = self.shared.is_stale && env.now().ms_since(asked) < 2 * env.interval_ms(1);
         self.located = (env.now(), if is_again { misses + 1 } else { 0 });
         self.shared.is_stale = false;
         // The broker may be cut off from its cluster.
@@ -170,9 +179,14 @@ impl Fetcher {
 
     fn read_tails(&mut self, env: &mut Env<'_, '_>) {
         let first: Vec<LogId> = self.shared.unread.iter().copied().take(READERS_MAX).collect();
+        let mut is_full = false;
         for log in first {
-            let copier =
-                self.copiers.get_mut(&log).filter(|copier| copier.partition(env).is_some());
+            let is_wide = self.copiers.get(&log).is_some_and(Copier::will_be_wide);
+            if is_wide && !is_full {
+                is_full = self.copiers.values().filter(|one| one.is_wide()).count() >= WIDE_MAX;
+            }
+            let copier = self.copiers.get_mut(&log).filter(|_| !(is_wide && is_full));
+            let copier = copier.filter(|copier| copier.partition(env).is_some());
             let is_waiting = copier.is_some_and(|copier| {
                 copier.read_tail(env);
                 copier.is_unread() && copier.retry_at <= env.now()
@@ -210,6 +224,7 @@ fn route(
     match view.topic(&topic.name, entry.source_id) {
         Ok(found) => {
             copier.on_topic_found();
+            copier.confirmed = view.confirm(found, copier.index);
             let Some((address, epoch)) = view.leader(found, copier.index) else {
                 copier.problem = "the source's partition has no leader".into();
                 return Err(None);
@@ -219,6 +234,9 @@ fn route(
         Err(absence) => {
             match absence {
                 Absence::Deleted | Absence::Recreated if !is_new => {}
+                Absence::Deleted | Absence::Recreated if !view.is_confirmed => {
+                    copier.problem = absence.to_string();
+                }
                 Absence::Deleted | Absence::Recreated => {
                     let is_deleted = absence == Absence::Deleted;
                     let cause = if is_deleted { Cause::Deleted } else { Cause::Recreated };

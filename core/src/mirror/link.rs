@@ -151,7 +151,8 @@ impl Link {
                 _ if copier.retry_at > env.now() || copier.gate > partition.high_watermark() => 50,
                 Some(offset) => {
                     let known = self.slots.get(&key).filter(|slot| slot.log == log);
-                    let source = known.and_then(|slot| slot.source);
+                    // Only an incremental response says something by omitting a partition.
+                    let source = known.and_then(|slot| slot.source).filter(|_| self.session.1 > 0);
                     slots.insert(key, Slot { log, offset, epoch, source });
                     if entry.phase.is_stopping() { 50 } else { 10 }
                 }
@@ -282,7 +283,8 @@ impl Link {
                     [data.log_start_offset, data.high_watermark].map(|at| at.max(0) as u64);
                 let fetched = data.records.and_then(|all| all.contiguous()).unwrap_or_default();
                 let start = mutant!(W08, bounds[0], if fetched.is_empty() { 0 } else { bounds[0] });
-                slot.source = (data.error_code == 0).then_some((start, bounds[1]));
+                let is_known = data.error_code == 0 && data.high_watermark >= 0;
+                slot.source = is_known.then_some((start, bounds[1]));
                 bytes += fetched.len() as u64;
                 let Some(copier) = Link::copier(env, owner, address, slot) else { continue };
                 match ErrorCode(data.error_code) {
@@ -334,7 +336,7 @@ impl Link {
         };
         while let Some((log, fetched)) = records.front_mut() {
             let copier = owner.copiers.get_mut(log).filter(is_here);
-            if copier.is_some_and(|copier| !copier.take(env, fetched)) {
+            if copier.is_some_and(|copier| !copier.take(env, self.line.sent, fetched)) {
                 env.after_interval(50);
                 return;
             }
@@ -371,7 +373,10 @@ impl Link {
             let Some(copier) = owner.copiers.get_mut(&slot.log) else { continue };
             let Some(partition) = copier.partition(env) else { continue };
             match starts.get(&(partition.name.to_string(), partition.index)) {
-                Some(start) => copier.on_out_of_range(env, slot.offset, *start),
+                Some(start) => {
+                    owner.shared.is_stale |= *start <= slot.offset;
+                    copier.on_out_of_range(env, slot.offset, *start);
+                }
                 None => {
                     copier.delay(env, "the source does not say where its log starts".into());
                     owner.shared.is_stale = true;

@@ -7,12 +7,14 @@
 //! Each part is a state machine that is polled at the end of a turn.
 
 mod batches;
+mod comparison;
 mod copier;
 mod director;
 mod env;
 mod fetcher;
 mod keyring;
 mod link;
+mod locator;
 mod offsets;
 mod port;
 mod report;

@@ -22,15 +22,20 @@ impl Replicas {
     pub(crate) fn abort_mirrored(&mut self, local: &Local, now: Now, log: LogId) {
         let open = self.partition(log).transactions.open();
         for id in open.filter(|id| id & COPIED_PRODUCER != 0).collect::<Vec<_>>() {
-            let partition = self.partition(log);
-            let (epoch, coordinator) = partition
-                .producers
-                .seen(id)
-                .map_or((0, 0), |seen| (seen.epoch, seen.coordinator_epoch.max(0)));
-            let marker = Marker::Abort.batch(now.wall.0, id, epoch, coordinator);
-            let marker = marker.base_offset(partition.end().wire()).build_batch();
-            self.append_mirrored(local, now, log, marker);
+            self.abort_copied(local, now, log, id);
         }
+    }
+
+    /// The same for the transaction of one producer.
+    pub(crate) fn abort_copied(&mut self, local: &Local, now: Now, log: LogId, id: i64) {
+        let partition = self.partition(log);
+        let (epoch, coordinator) = partition
+            .producers
+            .seen(id)
+            .map_or((0, 0), |seen| (seen.epoch, seen.coordinator_epoch.max(0)));
+        let marker = Marker::Abort.batch(now.wall.0, id, epoch, coordinator);
+        let marker = marker.base_offset(partition.end().wire()).build_batch();
+        self.append_mirrored(local, now, log, marker);
     }
 
     /// Whether the disk has room for a batch of any size.

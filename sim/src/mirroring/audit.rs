@@ -2,7 +2,7 @@
 
 use super::Side;
 use super::client::Client;
-use super::history::{History, PLACES, Place, TABLE, TRIMMED};
+use super::history::{History, PLACES, Place, TRIMMED};
 use crate::failure::Failure;
 use crate::scenario::Ending;
 use bytes::Bytes;
@@ -60,6 +60,7 @@ impl Log {
         let last: BTreeMap<_, _> = self
             .entries
             .range(..end)
+            .filter(|(_, one)| one.is_visible)
             .map(|(_, one)| (one.key.clone(), one.value.clone()))
             .collect();
         last.into_iter().filter_map(|(key, value)| key.zip(value)).collect()
@@ -109,7 +110,8 @@ pub(super) async fn compare(client: &mut Client<'_, '_>, ending: Ending) -> Resu
             |check| move |what| Failure::new(check, format!("{}-{}: {what}", place.0, place.1));
         let (source, copy, history) = (&logs[0], &logs[1], &pair.history);
         are_equal(history, place, source, copy).map_err(about("mirror_equal"))?;
-        is_durable(history, place, copy, pair.new.begins_ms).map_err(about("acked_durability"))?;
+        is_durable(history, place, source, copy, pair.new.begins_ms)
+            .map_err(about("acked_durability"))?;
         let most = pair.kafka.first_offset.max(if place == TRIMMED { history.deleted } else { 0 });
         let what = match () {
             () if copy.start > most => {
@@ -146,7 +148,7 @@ fn are_equal(history: &History, place: Place, source: &Log, copy: &Log) -> Resul
                 *own == Entry { is_visible: own.is_visible, ..theirs.clone() }
             }
             (Some(theirs), Some(own)) => own == theirs,
-            _ => place == TABLE,
+            _ => history.is_compacted(place),
         };
         // Kafka's lone markers may follow the cut-over.
         let is_late = source.entries.range(offset..).all(|(_, one)| one.is_marker)
@@ -160,7 +162,7 @@ fn are_equal(history: &History, place: Place, source: &Log, copy: &Log) -> Resul
         }
     }
     let is_standby = source.end == copy.end && forced.is_none();
-    match place == TABLE && is_standby && source.table(end) != copy.table(end) {
+    match history.is_compacted(place) && is_standby && source.table(end) != copy.table(end) {
         true => Err(format!(
             "its table is {:?}, but the source's {:?}",
             copy.table(end),
@@ -171,7 +173,13 @@ fn are_equal(history: &History, place: Place, source: &Log, copy: &Log) -> Resul
 }
 
 /// Every acknowledged record of either cluster is at its offset, once, and as visible as it should.
-fn is_durable(history: &History, place: Place, log: &Log, begins_ms: i64) -> Result<(), String> {
+fn is_durable(
+    history: &History,
+    place: Place,
+    source: &Log,
+    log: &Log,
+    begins_ms: i64,
+) -> Result<(), String> {
     let mut seen = BTreeSet::new();
     for (offset, entry) in log.entries.iter().filter(|(_, entry)| !entry.is_marker) {
         let sent = history
@@ -200,11 +208,15 @@ fn is_durable(history: &History, place: Place, log: &Log, begins_ms: i64) -> Res
         {
             continue;
         }
-        let must_show =
-            sent.transaction.is_none_or(|number| history.transactions[number] == Some(true))
-                && torn.is_none_or(|state| offset < state.stable as i64);
+        // Once the source has compacted a record away, the copy need not show it either.
+        let is_superseded = history.is_compacted(place)
+            && sent.side == Side::Old
+            && !source.entries.contains_key(&offset);
+        let must_show = !is_superseded
+            && sent.transaction.is_none_or(|number| history.transactions[number] == Some(true))
+            && torn.is_none_or(|state| offset < state.stable as i64);
         match log.entries.get(&offset) {
-            None if place == TABLE && offset < log.end => {}
+            None if history.is_compacted(place) && offset < log.end => {}
             Some(entry)
                 if entry.timestamp == begins_ms + number as i64
                     && (entry.is_visible || !must_show) => {}

@@ -193,7 +193,10 @@ impl Pair<'_> {
     fn arrive_at_kafka(&mut self, number: u64) {
         let Some(call) = self.calls.all.get(&number) else { return };
         let (route, life) = (call.route, ConnId(self.kafka.life));
-        let (response, wait) = self.kafka.serve(self.now, route.2, &call.request);
+        let (response, wait) = match route.0 {
+            Caller::Mirror(..) => self.kafka.serve_mirror(self.now, route.2, &call.request),
+            Caller::Client(_) => self.kafka.serve(self.now, route.2, &call.request),
+        };
         let connection = self.calls.connections.get_mut(&route).expect("it has had a call");
         if !call.is_over && connection.link.replace(life) != Some(life) {
             connection.has_responded = false;

@@ -52,6 +52,11 @@ pub(super) struct History {
     pub truncated: BTreeSet<Place>,
     /// Whether tombstones may be written.
     pub has_tombstones: bool,
+    /// Whether the second of the [`LEDGERS`] is compacted.
+    pub cleans_markers: bool,
+    /// Whether the operator wants a transaction to stay open, and whether one does.
+    pub holds_transaction: bool,
+    pub is_transaction_held: bool,
     pub has_wrong_clocks: bool,
     /// Whether the operator has deleted a copy of [`PLAIN`], and with it the groups' offsets.
     pub has_recopied: bool,
@@ -64,6 +69,10 @@ pub(super) struct History {
 impl History {
     pub fn new(has_wrong_clocks: bool) -> History {
         History { has_wrong_clocks, ..History::default() }
+    }
+
+    pub fn is_compacted(&self, place: Place) -> bool {
+        place == TABLE || self.cleans_markers && place == LEDGERS[1]
     }
 
     pub fn on_warning(&mut self, what: &str) {

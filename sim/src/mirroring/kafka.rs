@@ -2,14 +2,16 @@
 //!
 //! It acknowledges before its high watermark moves, and can lose what it has acknowledged. Its
 //! ACLs reach each broker late. It writes markers to partitions without records, its cleaner
-//! leaves gaps and sparse batches, and it grants no fetch session.
+//! leaves gaps and sparse batches, and it grants no fetch session. A broker that has lost its
+//! controller keeps responding from the state that it had.
 
 mod admin;
+mod cleaner;
 mod data;
 
 use super::Pair;
 use super::calls::{Outage, Request};
-use super::history::{CONSUMED, Place, TRIMMED};
+use super::history::{CONSUMED, Place, TABLE, TRIMMED};
 use crate::chance::Chance;
 use crate::heap::{MS, Nanos};
 use bytes::Bytes;
@@ -29,14 +31,18 @@ struct Stored {
     batch: Batch,
     /// When the high watermark passes it.
     replicated_at: Nanos,
+    /// The delete horizon of a marker.
+    expires_at: Option<Nanos>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Partition {
     log: Vec<Stored>,
     start: i64,
     end: i64,
     epoch: i32,
+    /// The end of what was compacted, which is never lost.
+    cleaned: i64,
     /// The offset of each batch by its producer, epoch and sequence.
     sequences: BTreeMap<(i64, i16, i32), i64>,
     /// The first offset of the open transaction, and the producer, first offset and marker of the
@@ -45,7 +51,7 @@ struct Partition {
     aborted: Vec<(i64, i64, i64)>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Topic {
     id: Uuid,
     configs: Vec<(Str, Option<Str>)>,
@@ -55,7 +61,7 @@ struct Topic {
 }
 
 /// See the module.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Kafka {
     /// A restart ends all connections.
     pub life: u64,
@@ -68,6 +74,15 @@ pub(super) struct Kafka {
     next_producer: i64,
     /// The epoch of the only transactional producer, and the partitions of its transaction.
     transaction: (i16, BTreeSet<(Str, i32)>),
+    stale: Option<Box<Stale>>,
+}
+
+/// A broker without a controller, and the cluster as it last knew it.
+#[derive(Clone, Debug)]
+struct Stale {
+    broker: u32,
+    until: Nanos,
+    state: Kafka,
 }
 
 impl Partition {
@@ -100,6 +115,7 @@ impl Kafka {
             offsets,
             next_producer: 1,
             transaction,
+            stale: None,
         }
     }
 
@@ -120,6 +136,26 @@ impl Kafka {
         self.topics.values().any(|topic| topic.fence.0 && topic.fence.1[0] + 3000 * MS < now)
     }
 
+    /// The brokers that have a controller. The first coordinates everything.
+    fn brokers(&self) -> Vec<u32> {
+        (0..BROKERS).filter(|id| self.stale.as_ref().is_none_or(|one| one.broker != *id)).collect()
+    }
+
+    /// As [`Kafka::serve`], for a mirror. The workload's clients never meet a stale state.
+    pub fn serve_mirror(
+        &mut self,
+        now: Nanos,
+        broker: u32,
+        request: &Request,
+    ) -> (Option<Bytes>, Nanos) {
+        let is_write = matches!(ApiKey(request.key), ApiKey::CREATE_ACLS | ApiKey::DELETE_ACLS);
+        match self.stale.as_mut().filter(|stale| stale.broker == broker && now < stale.until) {
+            Some(_) if is_write => (None, 0),
+            Some(stale) => stale.state.serve(now, broker, request),
+            None => self.serve(now, broker, request),
+        }
+    }
+
     /// The response, and how long it is held. None if the broker is down.
     pub fn serve(&mut self, now: Nanos, broker: u32, request: &Request) -> (Option<Bytes>, Nanos) {
         fn run<Q: Message, R: Message>(request: &Request, handle: impl FnOnce(Q) -> R) -> Bytes {
@@ -130,6 +166,13 @@ impl Kafka {
             return (None, 0);
         }
         self.now = now;
+        self.stale.take_if(|stale| stale.until <= now);
+        if let Some(stale) = &self.stale {
+            for (index, one) in self.topics.values_mut().flat_map(|t| (0..).zip(&mut t.partitions))
+            {
+                one.epoch += i32::from(one.leader(index) == stale.broker);
+            }
+        }
         let mut wait = 0;
         let response = match ApiKey(request.key) {
             ApiKey::PRODUCE => run(request, |r| self.produce(broker, r)),
@@ -140,7 +183,9 @@ impl Kafka {
             ApiKey::ADD_PARTITIONS_TO_TXN => run(request, |r| self.add_partitions(r)),
             ApiKey::END_TXN => run(request, |r| self.end_transaction(r)),
             ApiKey::METADATA => run(request, |r| self.metadata(r)),
-            ApiKey::FIND_COORDINATOR => run(request, admin::find_coordinator),
+            ApiKey::FIND_COORDINATOR => {
+                run(request, |r| admin::find_coordinator(self.brokers()[0], r))
+            }
             ApiKey::LIST_GROUPS => run(request, |r| self.list_groups(broker, r)),
             ApiKey::OFFSET_COMMIT => run(request, |r| self.commit(r)),
             ApiKey::OFFSET_FETCH => run(request, |r| self.committed(r)),
@@ -156,9 +201,18 @@ impl Kafka {
     }
 }
 
+/// A broker loses its controller, for a while or for good. The other one takes over.
+pub(super) fn cut_off(pair: &mut Pair<'_>) {
+    let broker = pair.chance.below(BROKERS.into()) as u32;
+    let until = if pair.chance.odds(1, 4) { pair.after_ms(1500) } else { Nanos::MAX };
+    pair.kafka.stale = Some(Box::new(Stale { broker, until, state: pair.kafka.clone() }));
+    pair.tell(|| format!("Kafka: broker {broker} loses its controller"));
+}
+
 /// A restart or an election. With `loses`, the new leader lacks the last batches.
 pub(super) fn upset(pair: &mut Pair<'_>, loses: bool) {
-    let (kafka, place) = (&mut pair.kafka, *pair.chance.pick(&[TRIMMED, CONSUMED, CONSUMED]));
+    let (kafka, place) =
+        (&mut pair.kafka, *pair.chance.pick(&[TRIMMED, CONSUMED, CONSUMED, TABLE, TABLE]));
     let (restarts, count) = (pair.chance.odds(1, 2), 1 + pair.chance.index(4));
     if restarts {
         (kafka.life, kafka.down_until) = (kafka.life + 1, pair.now + pair.chance.below(200) * MS);
@@ -166,9 +220,11 @@ pub(super) fn upset(pair: &mut Pair<'_>, loses: bool) {
     let partition = kafka.partition(place.0, place.1).expect("the operator has created it");
     // A sole replica that has lost its page cache may keep its epoch.
     partition.epoch += i32::from(!restarts || pair.chance.odds(1, 2));
-    let kept = partition.log.len().saturating_sub(count);
+    let clean = partition.log.partition_point(|one| one.batch.base_offset() < partition.cleaned);
+    let kept = partition.log.len().saturating_sub(count).max(clean);
     let first = partition.log.get(kept).map(|stored| stored.batch.base_offset());
-    let lost = first.filter(|first| loses && *first >= partition.start.max(pair.history.deleted));
+    let deleted = if place == TABLE { 0 } else { pair.history.deleted };
+    let lost = first.filter(|first| loses && *first >= partition.start.max(deleted));
     if let Some(from) = lost {
         partition.log.truncate(kept);
         partition.end = from;

@@ -32,6 +32,7 @@ fn failure(what: String) -> Failure {
 
 pub(super) async fn operate(client: Client<'_, '_>) -> Result<(), Failure> {
     let (story, span) = client.with(|pair| (pair.story.clone(), pair.new.scenario.span));
+    client.pair().history.cleans_markers = story.cleans_markers;
     let mut operator =
         Operator { client, story, side: Side::New, tiered: BTreeSet::new(), has_paused: false };
     for (topic, partitions) in [(PLAIN, 2), (TABLE.0, 1), (LEDGERS[0].0, 1), (LEDGERS[1].0, 1)] {
@@ -177,7 +178,7 @@ impl Operator<'_, '_> {
             // Only in the simulator can a new partition start late.
             Cause::Overtaken if first.at as i64 == pair.kafka.first_offset => first.end == 0,
             Cause::Overtaken => place == Some(TRIMMED) && first.at as i64 <= pair.history.deleted,
-            Cause::Tombstones => place == Some(TABLE),
+            Cause::Tombstones => place.is_some_and(|place| pair.history.is_compacted(place)),
             // A broker of the source may not know a new topic yet. That ends by itself.
             Cause::Deleted => pair.old.is_some(),
             _ => false,
@@ -191,7 +192,8 @@ impl Operator<'_, '_> {
             }
             Cause::Deleted => {}
             _ if self.client.pair().calls.is_source_lost => {}
-            Cause::Overtaken => {
+            // Only the table has tombstones, so the others lose nothing by skipping.
+            cause if cause == Cause::Overtaken || place == Some(LEDGERS[1]) => {
                 let patterns = vec![topic.topic.clone()];
                 _ = self
                     .try_run(MirrorCommand::Resume { name: NAME.into(), patterns, skips: true })
@@ -211,7 +213,13 @@ impl Operator<'_, '_> {
     /// Watches the mirror until this time, while the source changes.
     async fn follow(&mut self, until: u64) -> Result<(), Failure> {
         let (mut steps, mut losses, mut has_table) = (0, self.story.losses, false);
-        while steps < 2 || losses > 0 || self.client.pair().now < until {
+        let Mirroring { mut stale_broker, mut cleans_markers, .. } = self.story;
+        while steps < 2
+            || losses > 0
+            || stale_broker
+            || cleans_markers
+            || self.client.pair().now < until
+        {
             let status = self.look("the time to stop").await?;
             if !has_table && status.topics.iter().any(|t| t.topic == TABLE.0 && !t.is_first_copy) {
                 has_table = true;
@@ -236,11 +244,31 @@ impl Operator<'_, '_> {
                     self.client.with(|pair| kafka::upset(pair, loses));
                     continue;
                 }
+                8..11 if has_table && std::mem::take(&mut stale_broker) => {
+                    self.client.with(kafka::cut_off);
+                    continue;
+                }
+                11..16 if has_table && std::mem::take(&mut cleans_markers) => {
+                    self.pause_within_transaction().await?;
+                    continue;
+                }
                 _ => continue,
             }
             steps += 1;
         }
         Ok(())
+    }
+
+    /// Pauses with an open transaction in the copy, until the source may have removed its marker.
+    async fn pause_within_transaction(&mut self) -> Result<(), Failure> {
+        self.client.pair().history.holds_transaction = true;
+        self.wait("a transaction", |client, _| client.pair().history.is_transaction_held).await?;
+        self.client.sleep(250).await;
+        self.run(MirrorCommand::Pause { name: NAME.into(), patterns: Vec::new() }).await?;
+        self.client.pair().history.holds_transaction = false;
+        self.client.sleep(4000).await;
+        self.has_paused = true;
+        self.resume().await
     }
 
     /// Begins a cut-over of all topics. False if it is refused for now.

@@ -78,6 +78,8 @@ fn batch(client: &Client<'_, '_>, session: &Session, to: Place) -> (Bytes, usize
     for number in first..first + count {
         let (key, value) =
             (format!("key {}", pair.chance.below(KEYS)), format!("record {number:40}"));
+        // No later record repairs the loss of a key that is written only once.
+        let key = if number.is_multiple_of(5) { format!("unique {number}") } else { key };
         let is_tombstone = to == TABLE && pair.history.has_tombstones && pair.chance.odds(1, 4);
         let value = (!is_tombstone).then_some(value.as_bytes());
         let timestamp = pair.new.begins_ms + number as i64;
@@ -224,7 +226,12 @@ async fn transfer(client: &mut Client<'_, '_>, session: &mut Session) -> Result<
     }
     let pause_ms = if client.below(6) == 0 { 300 } else { 10 };
     client.sleep(pause_ms).await;
-    let committed = client.below(4) > 0;
+    let mut odds = 4;
+    while client.pair().history.holds_transaction {
+        (client.pair().history.is_transaction_held, odds) = (true, 2);
+        client.sleep(10).await;
+    }
+    let committed = client.below(odds) > 0;
     client.pair().history.transactions[number].take_if(|_| committed);
     let (producer_id, producer_epoch) = (session.id, session.epoch);
     let request = EndTxnRequest {

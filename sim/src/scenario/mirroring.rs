@@ -43,6 +43,10 @@ pub struct Mirroring {
     pub stalls_fetches: bool,
     /// Whether a node of the source gets no metadata during the cut-over, and is then elected.
     pub hides_fence: bool,
+    /// Whether a broker of that Kafka loses its controller, and keeps serving what it had.
+    pub stale_broker: bool,
+    /// Whether a transactional topic is compacted, and the mirror pauses until markers are gone.
+    pub cleans_markers: bool,
 }
 
 impl Mirroring {
@@ -60,12 +64,16 @@ impl Mirroring {
             outages: table.number("outages", 0..100)?.unwrap_or(0),
             stalls_fetches: table.flag("stalls_fetches")?.unwrap_or(false),
             hides_fence: table.flag("hides_fence")?.unwrap_or(false),
+            stale_broker: table.flag("stale_broker")?.unwrap_or(false),
+            cleans_markers: table.flag("cleans_markers")?.unwrap_or(false),
         };
         let Mirroring { is_kafka, ending, losses, hides_fence, .. } = mirroring;
         if !is_alone {
             return Err(table.bad("a mirror brings its own clients: remove the loads and the tool"));
         } else if is_kafka && (ending == Ending::Reverse || hides_fence) {
             return Err(table.bad("reverse and hides_fence need source = \"sordini\""));
+        } else if !is_kafka && mirroring.stale_broker {
+            return Err(table.bad_at("stale_broker", "stale_broker needs source = \"kafka\""));
         } else if !is_kafka && losses > 0 {
             return Err(table.bad_at("losses", "losses needs source = \"kafka\""));
         }
@@ -147,7 +155,11 @@ fn story(chance: &mut Chance, out: &mut String, shape: &Shape) {
     let _ = writeln!(out, "[mirror]\nsource = \"{source}\"\nending = \"{ending}\"");
     let _ = writeln!(out, "outages = {}\nstalls_fetches = {}", chance.below(4), chance.odds(1, 2));
     match is_kafka {
-        true => _ = writeln!(out, "losses = {}", chance.pick(&[0, 1, 2, 3])),
+        true => {
+            let _ = writeln!(out, "losses = {}", chance.pick(&[0, 1, 2, 3]));
+            let _ = writeln!(out, "stale_broker = {}", chance.odds(1, 3));
+            let _ = writeln!(out, "cleans_markers = {}", chance.odds(1, 3));
+        }
         false => {
             let can_hide = shape.is_cluster() && ["stop", "reverse"].contains(&ending);
             let _ = writeln!(out, "hides_fence = {}", can_hide && chance.odds(2, 3));

@@ -8,8 +8,9 @@ use crate::acl::{ANY, Kind, Operation};
 use crate::base::mirror::{Fence, MirrorCommand, MirrorReply, Phase, from_tags, to_tags};
 use crate::metadata::TopicId;
 use crate::mirror::Env;
+use crate::mirror::locator::Locator;
 use crate::mirror::port::{Lane, Line, Source, error_text};
-use crate::mirror::view::{self, Absence, Locator, View};
+use crate::mirror::view::{self, Absence, View};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::Mono;
 use sordini_wire::error::ErrorCode;
@@ -156,7 +157,11 @@ impl Fencer {
                     self.step = step;
                     continue;
                 }
-                Err(why) => self.problem = why,
+                Err(why) => {
+                    // The logs may have grown since their ends were last read.
+                    self.observed.take_if(|_| !self.is_lifting);
+                    self.problem = why;
+                }
             }
             let is_done = self.is_lifting && self.lifted.len() == self.unwanted.len();
             let divisor = if is_done {
@@ -265,7 +270,9 @@ impl Fencer {
         }
         let response = reply.inspect_err(|_| self.locator.distrust())?;
         match from_tags(&response.unknown_tags).filter(|_| response.error_code == 0) {
-            Some(MirrorReply::Done { .. }) => self.lifted.clone_from(&self.unwanted),
+            Some(MirrorReply::Done { .. }) if self.is_lifting => {
+                self.lifted.clone_from(&self.unwanted)
+            }
             Some(MirrorReply::Pending { why }) => return Err(why),
             Some(MirrorReply::Fenced { topics }) => {
                 let mut found: BTreeMap<_, _> =
@@ -334,7 +341,8 @@ impl Fencer {
             Vec::from_iter(response.results.iter().map(|one| one.error_code))
         };
         let denied = ErrorCode::CLUSTER_AUTHORIZATION_FAILED.0;
-        if reply.as_ref().is_ok_and(|response| codes(response).iter().all(|code| *code == denied)) {
+        let is_denied = |all: Vec<i16>| !all.is_empty() && all.iter().all(|code| *code == denied);
+        if reply.as_ref().map(codes).is_ok_and(is_denied) {
             return Err(self.refuse(NEEDS_ALTER.into()));
         }
         self.untouched = None;
@@ -348,6 +356,13 @@ impl Fencer {
         let mut topics = Vec::new();
         for Target { name, source_id, .. } in &self.wanted {
             let topic = view.topic(name, *source_id).map_err(|why| format!("{name}: {why}"))?;
+            let silent = topic.leaders.keys().find_map(|index| view.silent_follower(topic, *index));
+            if let Some(address) = silent {
+                return Err(format!(
+                    "the source's broker {address} does not respond, and may have newer records of \
+                     {name}; make it reachable, or shut it down"
+                ));
+            }
             topics.push((name.as_str(), topic));
         }
         view::ask_for_ends(env, (source, LANE, &mut self.line), &view, topics.into_iter(), true);

@@ -5,7 +5,7 @@ use crate::base::mirror::{MirrorOverview, MirrorStatus, Phase, TopicStatus};
 use crate::context::Local;
 use crate::metadata::internal::OFFSETS_TOPIC;
 use crate::metadata::mirrors::{Mirror, MirrorTopic};
-use crate::metadata::{Metadata, Topic};
+use crate::metadata::{Metadata, Topic, TopicId};
 use crate::peers::Peers;
 use crate::replicas::Replicas;
 use sordini_btree::{BTreeMap, BTreeSet};
@@ -54,7 +54,7 @@ impl Director {
         now: Now,
     ) -> MirrorStatus {
         let new = Duty::default();
-        let Duty { survey, cutover, .. } = self.duties.get(name).unwrap_or(&new);
+        let Duty { survey, cutover, watch } = self.duties.get(name).unwrap_or(&new);
         let topics =
             metadata.mirrored(name).map(|(topic, entry)| self.topic_status(topic, entry, now));
         let mut topics: Vec<TopicStatus> = topics.collect();
@@ -66,6 +66,13 @@ impl Director {
             topics.iter_mut().filter(is_fenced).filter(|_| !cutover.fencer.problem.is_empty())
         {
             topic.problem = format!("the source may still be fenced: {}", cutover.fencer.problem);
+        }
+        for topic in topics.iter_mut().filter(|topic| topic.phase == Phase::Stopped) {
+            let id = TopicId(topic.id);
+            if watch.unchecked.contains(&id) && metadata.mirrors().topics[&id].is_watched {
+                topic.problem =
+                    "stray records would go unnoticed: the source cannot be read".into();
+            }
         }
         // By partition of `__consumer_offsets`: the age of its last copy, and what that knew.
         let mut copies: BTreeMap<i32, (u64, u64)> = BTreeMap::new();

@@ -6,8 +6,9 @@ use super::topics::{self, Wanted};
 use crate::base::mirror::{Fence, Note};
 use crate::metadata::{FeatureLevel, ResourceKind};
 use crate::mirror::Env;
-use crate::mirror::port::{Lane, Line, Port, Source};
-use crate::mirror::view::{Locator, View};
+use crate::mirror::locator::Locator;
+use crate::mirror::port::{Lane, Line, Port, Source, error_text};
+use crate::mirror::view::View;
 use sordini_btree::BTreeSet;
 use sordini_log::Mono;
 use sordini_wire::message::Message;
@@ -179,6 +180,10 @@ impl Survey {
         versions: &ApiVersionsResponse,
         notes: &mut Vec<Note>,
     ) -> Result<Step, String> {
+        // A Sordini that is taken for Kafka would get a weaker fence, or none.
+        if versions.error_code != 0 {
+            return Err(format!("ApiVersions has failed: {}", error_text(versions.error_code)));
+        }
         let mut features = versions.finalized_features.iter();
         let level = features.find(|feature| &*feature.name == FeatureLevel::NAME);
         self.is_sordini =

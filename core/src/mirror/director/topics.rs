@@ -25,6 +25,7 @@ const SET_ON_TOPIC: i8 = 1;
 const NEW_PARTITIONS_MAX: usize = 1000;
 /// What a topic's entry and its mark as imported take, in bytes.
 const ENTRY_BYTES: usize = 400;
+const NO_CONFIGS: &str = "the source has returned none of its configs";
 
 /// A topic of the source that is, or is to be, copied.
 #[derive(Clone, Debug)]
@@ -98,7 +99,10 @@ pub(super) fn follow(
     env.propose(|admin| {
         let (mut has_more, from) = (is_partial, admin.metadata().end());
         for topic in &wanted {
-            let Some(configs) = configs.get(topic.name.as_str()) else { continue };
+            let Some(configs) = configs.get(topic.name.as_str()) else {
+                notes.push(Note::new("topic", &topic.name, NO_CONFIGS));
+                continue;
+            };
             if topic.is_lacking && admin.draft.logs_created() >= NEW_PARTITIONS_MAX {
                 has_more = true;
                 continue;
@@ -209,8 +213,9 @@ fn settings(
     notes: &mut Vec<Note>,
 ) -> Option<Settings> {
     let topic = &*configs.resource_name;
-    if configs.error_code != 0 {
+    if configs.error_code != 0 || configs.configs.is_empty() {
         let why = match ErrorCode(configs.error_code) {
+            ErrorCode::NONE => NO_CONFIGS.into(),
             ErrorCode::TOPIC_AUTHORIZATION_FAILED => {
                 "the mirror's principal needs DescribeConfigs on it".into()
             }

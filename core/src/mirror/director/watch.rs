@@ -5,9 +5,10 @@ use crate::base::mirror::Phase;
 use crate::metadata::TopicId;
 use crate::metadata::mirrors::MirrorTopic;
 use crate::mirror::Env;
+use crate::mirror::locator::Locator;
 use crate::mirror::port::{Lane, Line, Source};
-use crate::mirror::view::{self, Listed, Locator, View};
-use sordini_btree::BTreeMap;
+use crate::mirror::view::{self, Absence, Listed, View};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::Mono;
 use sordini_wire::batch::split_prefix;
 use sordini_wire::error::ErrorCode;
@@ -39,6 +40,8 @@ pub(super) struct Watch {
     due: Mono,
     /// Up to where a partition has gained only markers.
     cleared: BTreeMap<(TopicId, i32), u64>,
+    /// The topics of which the last look has missed a partition.
+    pub unchecked: BTreeSet<TopicId>,
 }
 
 fn watched(env: &Env<'_, '_>, source: &Source) -> Vec<(TopicId, String, MirrorTopic)> {
@@ -54,7 +57,10 @@ impl Watch {
             Step::Idle => None,
             Step::Locating => self.locator.poll(env, source).map(|view| match view {
                 Ok(view) => self.list(env, source, view),
-                Err(_) => Step::Idle,
+                Err(_) => {
+                    self.unchecked = watched(env, source).iter().map(|(id, ..)| *id).collect();
+                    Step::Idle
+                }
             }),
             Step::Listing(view) => {
                 self.line.poll(env).map(|all| (std::mem::take(view), all)).map(|(view, all)| {
@@ -66,10 +72,10 @@ impl Watch {
             Step::Reading(read) => {
                 self.line.poll(env).map(|all| (std::mem::take(read), all)).map(|(read, all)| {
                     for (one, reply) in read.into_iter().zip(all) {
-                        reply
-                            .result
-                            .into_iter()
-                            .for_each(|response| self.on_records(env, source, one, response));
+                        match reply.result {
+                            Ok(response) => self.on_records(env, source, one, response),
+                            Err(_) => _ = self.unchecked.insert(one.0),
+                        }
                     }
                     Step::Idle
                 })
@@ -119,8 +125,18 @@ impl Watch {
         listed: &Listed,
     ) -> Step {
         let (mut read, mut changes) = (Vec::new(), Vec::new());
+        self.unchecked.clear();
         for (id, name, entry) in watched(env, source) {
-            let Ok(topic) = view.topic(&name, entry.source_id) else { continue };
+            let found = view.topic(&name, entry.source_id);
+            let is_checked = match found {
+                Ok(topic) => topic.leaders.keys().all(|index| {
+                    listed.contains_key(&(name.clone(), *index))
+                        && view.confirm(topic, *index).is_some()
+                }),
+                Err(absence) => absence == Absence::Deleted,
+            };
+            self.unchecked.extend((!is_checked).then_some(id));
+            let Ok(topic) = found else { continue };
             let end_of = |index: i32| listed.get(&(name.clone(), index)).copied().unwrap_or(0);
             let final_of =
                 |index: i32| entry.finals.get(index as usize).map_or(0, |state| state.end);
@@ -164,6 +180,7 @@ impl Watch {
     ) {
         let Some(data) = response.responses.into_iter().flat_map(|topic| topic.partitions).next()
         else {
+            self.unchecked.insert(id);
             return;
         };
         let metadata = env.controller.proposed();
@@ -191,6 +208,8 @@ impl Watch {
             entries::replace(env, changed);
         } else if let Some(last) = batches.last() {
             self.cleared.insert((id, index), last.next_offset().max(0) as u64);
+        } else {
+            self.unchecked.insert(id);
         }
     }
 }

@@ -9,8 +9,9 @@ use crate::group::offsets::Commit;
 use crate::metadata::TopicId;
 use crate::metadata::internal::{OFFSETS_TOPIC, partition_of};
 use crate::mirror::Env;
+use crate::mirror::locator::Locator;
 use crate::mirror::port::{Lane, Line, Source, error_text};
-use crate::mirror::view::{self, Absence, Locator, View};
+use crate::mirror::view::{self, Absence, View};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono, Room};
 use sordini_mutant::mutant;
@@ -84,6 +85,8 @@ pub(super) struct Round {
     step: Step,
     line: Line,
     locator: Locator,
+    /// The addresses of the source's coordinators that were asked.
+    asked: BTreeSet<String>,
     found: Vec<Found>,
     /// When all of that had been read.
     read_at: Mono,
@@ -103,6 +106,7 @@ impl Round {
 
     fn begin(&mut self, now: Mono, is_urgent: bool, step: Step) {
         (self.began, self.is_urgent, self.step) = (now, is_urgent, step);
+        self.asked.clear();
         self.outcome = Outcome { is_complete: true, ..Outcome::default() };
     }
 
@@ -219,6 +223,7 @@ impl Round {
     }
 
     fn list(&mut self, env: &mut Env<'_, '_>, source: &Source, view: &View, own: Vec<i32>) -> Step {
+        self.outcome.is_complete &= view.is_confirmed;
         for address in view.brokers.values() {
             self.line.send(env, source, Lane::Offsets, address, &ListGroupsRequest::default());
         }
@@ -277,6 +282,7 @@ impl Round {
             topics: None,
             ..Default::default()
         };
+        self.asked.extend(groups.keys().cloned());
         for (address, groups) in groups {
             for some in groups.chunks(GROUPS_MAX) {
                 let (groups, require_stable) = (some.iter().map(group).collect(), self.is_urgent);
@@ -316,6 +322,7 @@ impl Round {
             topics: None,
             ..Default::default()
         };
+        self.asked.extend(groups.keys().cloned());
         for (address, groups) in &groups {
             for some in groups.chunks(GROUPS_MAX) {
                 let groups = some.iter().map(group).collect();
@@ -365,11 +372,19 @@ impl Round {
 
     fn on_checked(&mut self, env: &Env<'_, '_>, view: &View) -> Step {
         let metadata = &env.replicas.metadata;
+        // A broker that is cut off from its cluster still serves the groups that it had.
+        let is_deposed = self.asked.iter().any(|address| !view.lists(address));
+        if is_deposed || !view.is_confirmed {
+            self.outcome.is_complete = false;
+            self.outcome.whole.clear();
+            self.found.retain(|_| !is_deposed);
+        }
         for found in &mut self.found {
+            found.is_whole &= view.is_confirmed;
             found.positions.retain(|Position { topic, .. }| {
                 let known = metadata.topic_by_id(*topic).zip(metadata.mirrors().topics.get(topic));
                 let seen = known.map(|(topic, entry)| view.topic(&topic.name, entry.source_id));
-                found.is_whole &= !matches!(seen, Some(Err(Absence::Error(_))));
+                found.is_whole &= !matches!(seen, Some(Err(why)) if why != Absence::Recreated);
                 matches!(seen, Some(Ok(_)))
             });
         }

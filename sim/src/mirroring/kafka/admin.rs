@@ -1,4 +1,4 @@
-//! The scripted Kafka's topics, groups and ACLs. Broker 0 coordinates everything.
+//! The scripted Kafka's topics, groups and ACLs.
 
 use super::{BROKERS, Kafka, Partition, Topic};
 use crate::heap::MS;
@@ -34,11 +34,18 @@ pub(super) fn empty_response(key: ApiKey, version: i16) -> Bytes {
 }
 
 pub(super) fn find_coordinator(
+    broker: u32,
     request: find_coordinator::FindCoordinatorRequest,
 ) -> find_coordinator::FindCoordinatorResponse {
-    let (host, port) = (Str::of(Side::Old.host()), Mirroring::FIRST_PORT.into());
-    let one =
-        |key| find_coordinator::Coordinator { key, host: host.clone(), port, ..Default::default() };
+    let node_id = broker as i32;
+    let (host, port) = (Str::of(Side::Old.host()), i32::from(Mirroring::FIRST_PORT) + node_id);
+    let one = |key| find_coordinator::Coordinator {
+        key,
+        node_id,
+        host: host.clone(),
+        port,
+        ..Default::default()
+    };
     let coordinators = request.coordinator_keys.into_iter().map(one).collect();
     find_coordinator::FindCoordinatorResponse { coordinators, ..Default::default() }
 }
@@ -57,6 +64,7 @@ impl Kafka {
                 partition_index,
                 leader_id: one.leader(partition_index) as i32,
                 leader_epoch: one.epoch,
+                replica_nodes: (0..BROKERS as i32).collect(),
                 ..Default::default()
             };
         let topic = |name: Str| match self.topics.get(&name) {
@@ -82,7 +90,7 @@ impl Kafka {
             ..Default::default()
         };
         metadata::MetadataResponse {
-            brokers: (0..BROKERS as i32).map(broker).collect(),
+            brokers: self.brokers().into_iter().map(|id| broker(id as i32)).collect(),
             cluster_id: Some(Str::of("kafka")),
             topics: names.into_iter().map(topic).collect(),
             ..Default::default()
@@ -144,8 +152,9 @@ impl Kafka {
             ..Default::default()
         };
         let result = |asked: DescribeConfigsResource| {
+            let topic = self.topics.get(&asked.resource_name);
             let configs =
-                self.topics[&asked.resource_name].configs.iter().cloned().map(config).collect();
+                topic.into_iter().flat_map(|one| &one.configs).cloned().map(config).collect();
             DescribeConfigsResult {
                 resource_name: asked.resource_name,
                 configs,
@@ -163,8 +172,12 @@ impl Kafka {
         broker: u32,
         _: list_groups::ListGroupsRequest,
     ) -> list_groups::ListGroupsResponse {
-        let ids: BTreeSet<&Str> =
-            self.offsets.keys().map(|(group, ..)| group).filter(|_| broker == 0).collect();
+        let ids: BTreeSet<&Str> = self
+            .offsets
+            .keys()
+            .map(|(group, ..)| group)
+            .filter(|_| broker == self.brokers()[0])
+            .collect();
         let groups = ids
             .into_iter()
             .map(|id| list_groups::ListedGroup { group_id: id.clone(), ..Default::default() });

@@ -1,11 +1,9 @@
 //! The scripted Kafka's logs and transactions.
 
-use super::{Kafka, Partition, Stored, TOMBSTONES_MS};
+use super::{Kafka, Partition, Stored};
 use crate::heap::{MS, Nanos};
-use crate::mirroring::history::TABLE;
 use bytes::BytesMut;
-use sordini_btree::BTreeMap;
-use sordini_wire::batch::{Batch, Marker, Retained, stamp};
+use sordini_wire::batch::{Batch, Marker, stamp};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::{add_partitions_to_txn as add, delete_records, end_txn, fetch};
 use sordini_wire::message::{init_producer_id as init, list_offsets, produce};
@@ -18,35 +16,8 @@ impl Partition {
         let base = self.end;
         let batch = Batch::parse(stamp(batch.into_bytes(), base, self.epoch)).expect("a batch");
         self.end = batch.next_offset();
-        self.log.push(Stored { batch, replicated_at });
+        self.log.push(Stored { batch, replicated_at, expires_at: None });
         base
-    }
-
-    /// Removes superseded records and old tombstones, but not from the last batches.
-    fn clean(&mut self, now: Nanos) {
-        let tombstones: Nanos = TOMBSTONES_MS.parse::<Nanos>().expect("a number") * MS;
-        let active = self.log.split_off(
-            self.log.iter().filter(|one| one.replicated_at <= now).count().saturating_sub(2),
-        );
-        let records = self
-            .log
-            .iter()
-            .flat_map(|stored| stored.batch.records(1 << 20).expect("a batch opens").flatten());
-        let last: BTreeMap<Vec<u8>, i64> =
-            records.map(|one| (one.key.unwrap_or_default().to_vec(), one.offset)).collect();
-        self.log.retain_mut(|stored| {
-            let is_old = stored.replicated_at + tombstones < now;
-            let kept = stored.batch.retain(1 << 20, |one| {
-                last[one.key.unwrap_or_default()] == one.offset && (one.value.is_some() || !is_old)
-            });
-            match kept.expect("a batch opens") {
-                Retained::All => {}
-                Retained::Some(batch) => stored.batch = batch,
-                _ => return false,
-            }
-            true
-        });
-        self.log.extend(active);
     }
 }
 
@@ -62,6 +33,7 @@ impl Kafka {
             self.partition(topic, index).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
         match partition.leader(index) {
             _ if (0..partition.epoch).contains(&epoch) => Err(ErrorCode::FENCED_LEADER_EPOCH),
+            _ if epoch > partition.epoch => Err(ErrorCode::UNKNOWN_LEADER_EPOCH),
             leader if leader != broker => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             _ => Ok(partition),
         }
@@ -84,6 +56,9 @@ impl Kafka {
         .expect("a batch");
         let (now, replicated_at, cleans) = (self.now, self.replicated_at(), self.chance.odds(1, 4));
         let is_fenced = self.topics.get(topic).is_some_and(|topic| topic.is_fenced_at(broker, now));
+        let is_compacted = self.topics.get(topic).is_some_and(|topic| {
+            topic.configs.iter().any(|(_, value)| value.as_deref() == Some("compact"))
+        });
         let is_transactional = batch.attributes().transactional();
         let is_added = self.transaction.0 == batch.producer_epoch()
             && self.transaction.1.contains(&(topic.clone(), data.index));
@@ -98,7 +73,7 @@ impl Kafka {
             let offset = partition.append(batch, replicated_at);
             partition.sequences.insert(key, offset);
             partition.open = partition.open.or(is_transactional.then_some(offset));
-            if cleans && **topic == *TABLE.0 {
+            if cleans && is_compacted {
                 partition.clean(now);
             }
             Ok(offset)

@@ -1,7 +1,7 @@
 //! The operator's requests.
 
 use crate::mirroring::client::{Client, Server, checked};
-use crate::mirroring::history::{PLAIN, TABLE};
+use crate::mirroring::history::PLAIN;
 use crate::mirroring::{Side, kafka};
 use bytes::Bytes;
 use sordini_core::base::mirror::{CREDENTIALS_TAG, MirrorCommand, MirrorOverview, MirrorReply};
@@ -101,7 +101,7 @@ fn is_tiered(client: &Client<'_, '_>) -> bool {
 /// Creates a topic at the source.
 pub(super) async fn create_topic(client: &mut Client<'_, '_>, name: &'static str, partitions: i32) {
     let mut configs = vec![("retention.ms", "-1"), ("internal.segment.bytes", "1024")];
-    if name == TABLE.0 {
+    if client.pair().history.is_compacted((name, 0)) {
         configs
             .extend([("cleanup.policy", "compact"), ("delete.retention.ms", kafka::TOMBSTONES_MS)]);
         configs.push(("min.cleanable.dirty.ratio", "0.01"));
