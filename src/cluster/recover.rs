@@ -247,7 +247,9 @@ fn surviving_end(
         vec![OffsetForLeaderPartition { partition, leader_epoch, ..Default::default() }];
     let topics =
         vec![OffsetForLeaderTopic { topic: topic.clone(), partitions, ..Default::default() }];
-    let request = OffsetForLeaderEpochRequest { replica_id: -1, topics, ..Default::default() };
+    // With a replica ID, a mirror's copy too responds from its own epochs.
+    let request =
+        OffsetForLeaderEpochRequest { replica_id: of.leader_id, topics, ..Default::default() };
     let response = cluster.broker(of.leader_id)?.call(&request)?;
     let mut ends = response.topics.iter().flat_map(|topic| &topic.partitions);
     Ok(ends.find(|end| end.error_code == 0).map(|end| end.end_offset.max(0)))

@@ -3,6 +3,9 @@
 //! 3: replica id. 4: flexible. A client compares the answer with its own position to find out
 //! whether the log was cut under it. An epoch of which everything was deleted ended where the log
 //! starts now; one that is newer than the leader's is answered with -1 and -1.
+//!
+//! A consumer's epoch may be another cluster's: see [`crate::partition::eras`]. A request with a
+//! replica ID gets this log's own history.
 
 use super::Stop;
 use super::fetch::error_code;
@@ -34,7 +37,7 @@ pub fn handle(
         for asked in topic.partitions {
             let mut end = EpochEndOffset { partition: asked.partition, ..Default::default() };
             let found = match may_see {
-                true => end_of(node, &result.topic, &asked),
+                true => end_of(node, &result.topic, &asked, request.replica_id < 0),
                 false => Err(ReadError::Denied),
             };
             match found {
@@ -65,6 +68,7 @@ fn end_of(
     node: &Node,
     topic: &str,
     asked: &OffsetForLeaderPartition,
+    is_consumer: bool,
 ) -> Result<Option<(i32, i64)>, ReadError> {
     let log = node.replicas.metadata.log_of(&TopicRef::Name(topic), asked.partition);
     let log = log.ok_or(match node.replicas.is_controller() {
@@ -82,6 +86,26 @@ fn end_of(
     }
     // A client may not learn of an end that could still vanish.
     let end = partition.high_watermark();
+    if is_consumer {
+        if let Some(cutover) = partition.cutover_after(epoch) {
+            return Ok(Some((asked.leader_epoch, cutover.min(end).wire())));
+        }
+        if node.replicas.may_trail_consumers(log) {
+            // No position is refuted yet. A client that tracks the leader's epoch asks again after
+            // the cut-over.
+            let end = if asked.current_leader_epoch < 0 { end.wire() } else { i64::MAX };
+            return Ok(Some((asked.leader_epoch, end)));
+        }
+        if partition.is_epoch_of_copy(epoch) {
+            return Ok(Some((partition.epoch().wire(), end.wire())));
+        }
+        // The cluster that has taken over is ahead, and -1 would reset the consumer.
+        if epoch > partition.epoch().0
+            && !node.replicas.metadata.mirrors().is_writable(partition.topic)
+        {
+            return Err(ReadError::UnknownEpoch);
+        }
+    }
     let found = partition.end_of(epoch, end);
     Ok(found.map(|(epoch, offset)| (epoch as i32, offset.min(end).wire())))
 }

@@ -193,10 +193,13 @@ fn hold_for_transfer(
     timeout_ms: u64,
 ) -> Result<(), Stop> {
     let wait_ms = timeout_ms.min(TRANSFER_WAIT_MS);
-    if !replicas.transfers.is_active() || ctx.request.stalled_ms >= wait_ms {
+    let is_calm = !replicas.transfers.is_active() && replicas.metadata.mirrors().is_unused();
+    if is_calm || ctx.request.stalled_ms >= wait_ms {
         return Ok(());
     }
-    match places.iter().filter_map(|place| place.log).find(|log| replicas.transfers.has(*log)) {
+    let changes =
+        |log: &_| replicas.transfers.has(*log) || replicas.epoch_for_writes(*log).is_some();
+    match places.iter().filter_map(|place| place.log).find(changes) {
         Some(log) => Err(Stop::Until { need: Need::Told { log }, wait_ms }),
         None => Ok(()),
     }

@@ -51,6 +51,8 @@ pub(crate) struct Controller {
     producer_ids_end: Offset,
     /// When a block was requested last.
     requested_ids_at: Option<Mono>,
+    /// The controller epoch in which a block of IDs that other clusters issue too was dropped.
+    dropped_ids_in: Option<sordini_log::Epoch>,
 }
 
 impl Controller {
@@ -66,6 +68,7 @@ impl Controller {
             producer_ids: 0..0,
             producer_ids_end: Offset(0),
             requested_ids_at: None,
+            dropped_ids_in: None,
         }
     }
 

@@ -1,9 +1,13 @@
 //! Producer ids. The controller reserves them in blocks, and each node gives out its own.
+//!
+//! A running producer keeps its ID when it moves to another cluster. So from its first mirror or
+//! fence on, a cluster issues IDs from a range of its own.
 
 use super::{Controller, Drafting};
 use crate::base::{Need, Stop};
 use crate::context::{Local, TurnContext};
 use crate::metadata::MetadataRecord;
+use crate::partition::producers::{COMMON_IDS_END, first_unique_id};
 use crate::partition::replica::TICK_MS;
 use crate::peers::Peers;
 use crate::peers::frame::Frame;
@@ -110,6 +114,7 @@ impl Controller {
         drafting: &mut Drafting<'_>,
         ctx: &mut TurnContext<'_>,
     ) -> Result<bool, Stop> {
+        self.drop_common_ids(replicas);
         if !self.producer_ids.is_empty() {
             return Ok(true);
         }
@@ -129,6 +134,19 @@ impl Controller {
         Ok(true)
     }
 
+    /// Drops a block from before the first mirror. Only once for each controller, since one of an
+    /// earlier release has no other IDs.
+    fn drop_common_ids(&mut self, replicas: &Replicas) {
+        let epoch = replicas.partition(LogId::METADATA).epoch();
+        if !replicas.metadata.mirrors().is_unused()
+            && !self.producer_ids.is_empty()
+            && self.producer_ids.start < COMMON_IDS_END
+            && self.dropped_ids_in.replace(epoch) != Some(epoch)
+        {
+            self.producer_ids = 0..0;
+        }
+    }
+
     /// Proposes a block of ids. It may be used once that is committed.
     fn reserve_producer_ids(
         &mut self,
@@ -139,7 +157,11 @@ impl Controller {
         ctx: &mut TurnContext<'_>,
     ) -> Range<i64> {
         let (first, _) = self.propose(replicas, local, peers, drafting, ctx, |admin| {
-            let first = admin.metadata().producer_id_next();
+            let metadata = admin.metadata();
+            let mut first = metadata.producer_id_next();
+            if first < COMMON_IDS_END && !metadata.mirrors().is_unused() {
+                first = first_unique_id(metadata.cluster_id().unwrap_or_default());
+            }
             admin.draft.put(MetadataRecord::ProducerIdBlock { next: first + BLOCK });
             first
         });

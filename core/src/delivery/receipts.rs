@@ -74,6 +74,7 @@ fn takes_letters(replicas: &Replicas, cx: &Context<'_, '_>, log: LogId, bytes: u
         && mutant!(Q10, !replicas.is_below_min_isr(cx.local, cx.peers, log), true)
         && (!cx.local.is_clustered() || replicas.has_space(cx.peers, log))
         && !replicas.transfers.has(log)
+        && replicas.epoch_for_writes(log).is_none()
         && replicas.storage().room() == Room::Free
         && bytes <= replicas.storage().batch_bytes_max()
 }

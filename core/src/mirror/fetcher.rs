@@ -118,6 +118,12 @@ impl Fetcher {
                 copier.route = route;
             }
             if let Some(route) = &copier.route {
+                env.replicas.follow_source_epoch(
+                    env.peers,
+                    env.turn.now.mono,
+                    copier.log,
+                    route.epoch,
+                );
                 self.links.entry(route.address.clone()).or_default().logs.push(copier.log);
             }
         }

@@ -124,8 +124,10 @@ impl Mirrors {
         }
         report::of_fenced(env, &mut report.topics);
         abort_after_cutover(env);
+        let awaits_election = env.replicas.reelect_after_cutover(env.peers, env.turn.now.mono);
         let mut entries = env.replicas.metadata.mirrors().topics.values();
-        let is_urgent = entries.any(|entry| entry.phase.is_stopping() || entry.is_being_fenced());
+        let is_urgent = awaits_election
+            || entries.any(|entry| entry.phase.is_stopping() || entry.is_being_fenced());
         let period_ms = env.interval_ms(if is_urgent { 50 } else { 5 });
         self.scan_at = (is_urgent || !self.all.is_empty()).then(|| env.after_ms(period_ms));
         if let Some((controller, _)) = env.replicas.leader_of(LogId::METADATA)

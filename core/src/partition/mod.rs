@@ -8,6 +8,7 @@
 pub mod aborted;
 
 pub mod compaction;
+pub mod eras;
 pub mod hard_state;
 pub mod isr;
 pub mod joined;

@@ -5,7 +5,7 @@
 //! `append_checked`. Then it meets the producer's window again: as it is now.
 
 use super::check::{DECOMPRESSED_BYTES_MAX, Tried};
-use super::producers::Verdict;
+use super::producers::{COMMON_IDS_END, Verdict, next};
 use super::{Partition, remember, sequenced};
 use crate::base::{Need, Needs};
 use crate::config::topic::{BatchCheck, Compression, Flush, TimestampType};
@@ -247,6 +247,15 @@ impl Partition {
         };
         match verdict {
             Verdict::Append => Ok(None),
+            Verdict::OutOfOrder { expected }
+                if came.first > expected && self.has_been_away(batch) =>
+            {
+                Ok(None)
+            }
+            Verdict::Duplicate { timestamp, .. } if self.is_of_namesake(batch, timestamp) => {
+                let last = self.producers.seen(producer_id).map_or(-1, |seen| seen.last_sequence);
+                Err(Refusal::OutOfOrder { producer_id, expected: next(last), came: came.first })
+            }
             // What is answered is what was observed: it must be durable first, like the original.
             Verdict::Duplicate { base, timestamp } => {
                 marks.mark(Mark::DuplicateKnown);
@@ -264,6 +273,28 @@ impl Partition {
                 Err(Refusal::Fenced { producer_id, epoch, came: came.epoch })
             }
         }
+    }
+
+    /// Whether a batch's producer has not written here since the last cut-over. It may have
+    /// continued its sequence in the other cluster.
+    pub(crate) fn has_been_away(&self, batch: &Batch) -> bool {
+        let is_idle = |from| !self.producers.has_batch_in(batch.producer_id(), from..self.end());
+        !batch.attributes().transactional() && self.last_cutover().is_some_and(is_idle)
+    }
+
+    /// Whether a seeming retry of a batch with this timestamp comes from another producer. Both
+    /// clusters may have issued its ID before they were mirrored.
+    fn is_of_namesake(&self, batch: &Batch, timestamp: i64) -> bool {
+        let is_other = match self.config.timestamp_type {
+            TimestampType::CreateTime => batch.max_timestamp() != timestamp,
+            TimestampType::LogAppendTime => batch.max_timestamp() > timestamp,
+        };
+        // Validation corrects a header without a timestamp, and coordinators verify transactions.
+        is_other
+            && batch.max_timestamp() >= 0
+            && !batch.attributes().transactional()
+            && batch.producer_id() < COMMON_IDS_END
+            && self.follows_cutover()
     }
 
     /// Gives a batch its place and hands it to the journal.

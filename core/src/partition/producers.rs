@@ -6,11 +6,24 @@
 //! appended; everything else is refused, so that a record can neither double nor swap places.
 
 use crate::limits::PRODUCER_BATCHES;
+use sha2::{Digest, Sha256};
 use smallvec::SmallVec;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Offset, Wall};
 use sordini_mutant::mutant;
 use std::collections::VecDeque;
+use std::ops::Range;
+
+/// Every cluster, Kafka too, issues IDs from 0 on, and none gets this far.
+pub(crate) const COMMON_IDS_END: i64 = 1 << 40;
+
+/// Where the IDs of a cluster begin that shares producers with others. They are below those of a
+/// restore, which come from the clock, and exact as JSON numbers.
+pub fn first_unique_id(cluster_id: &str) -> i64 {
+    let hash = Sha256::digest(cluster_id.as_bytes());
+    let hash = hash.iter().take(7).fold(0, |number, byte| number << 8 | i64::from(*byte));
+    COMMON_IDS_END + hash % (1 << 50)
+}
 
 /// Producer fields of a batch, as its header carries them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -188,9 +201,9 @@ impl Producers {
         all.map(|(id, _)| *id)
     }
 
-    /// Whether a remembered batch of a producer begins below this offset.
-    pub(crate) fn has_batch_below(&self, id: i64, offset: Offset) -> bool {
-        self.by_id.get(&id).and_then(|p| p.batches.first()).is_some_and(|b| b.base < offset)
+    /// Whether a remembered batch of a producer begins at one of these offsets.
+    pub(crate) fn has_batch_in(&self, id: i64, offsets: Range<Offset>) -> bool {
+        self.by_id.get(&id).is_some_and(|p| p.batches.iter().any(|b| offsets.contains(&b.base)))
     }
 
     /// Notes an appended batch, also when the log is replayed. At most `producers_max` are kept.

@@ -290,6 +290,9 @@ impl Reads {
             return (read, None, Behind::Nothing);
         }
         let admitted = match replicas.partitions.leads(log) {
+            true if target.offset > partition.end().wire() && replicas.may_trail_consumers(log) => {
+                admit_to_follower(partition, target)
+            }
             true => admit(partition, target),
             false => admit_to_follower(partition, target),
         };
@@ -465,7 +468,7 @@ fn admit(partition: &Partition, target: &Target) -> Result<Offset, Outcome> {
     Ok(Offset(from))
 }
 
-/// The same at a follower. It may lack the last records, so a fetch beyond its end waits.
+/// The same at a follower or a copy. It may lack the last records, so a fetch beyond its end waits.
 #[allow(clippy::result_large_err)] // as above
 fn admit_to_follower(partition: &Partition, target: &Target) -> Result<Offset, Outcome> {
     check_epoch(partition, target.leader_epoch.max(-1)).map_err(Outcome::Error)?;

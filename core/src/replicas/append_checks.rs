@@ -101,7 +101,7 @@ impl Replicas {
         batch: Batch,
         asker: Asker,
     ) -> Result<PartDone, Rejection> {
-        if !self.partitions.leads(log) {
+        if !self.partitions.leads(log) || self.epoch_for_writes(log).is_some() {
             return Err(Rejection::NotLeader);
         }
         if is_internal(&self.partition(log).name) {

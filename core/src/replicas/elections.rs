@@ -9,6 +9,7 @@ use super::health::suits;
 use super::leaders::Leaders;
 use super::successors::Successors;
 use super::transfer::Transfers;
+use crate::partition::eras::ERA_EPOCHS;
 use sordini_log::LogId;
 use sordini_mutant::mutant;
 use sordini_raft::consensus::Timing;
@@ -81,7 +82,7 @@ impl Elections<'_> {
         let replicated = &self.successors.partitions.at(log).replicated;
         let hard = replicated.replica.hard();
         // An epoch had its leader even if that could not bring this replica up to date.
-        hard.epoch.saturating_sub(replicated.led_epoch.max(hard.log_epoch))
+        hard.epoch.saturating_sub(replicated.led_epoch.max(hard.log_epoch)) % ERA_EPOCHS
     }
 
     fn timing(self, log: LogId, has_quorum: bool) -> Timing {

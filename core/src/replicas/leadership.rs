@@ -86,7 +86,15 @@ impl Replicas {
         let successors = Successors { partitions, peers, health };
         match transfers.advance(successors, leaders, waits, store.marks(), now, transfer) {
             Advance::Waiting => None,
-            Advance::Resign(step) => Some(step),
+            Advance::Resign(step) => {
+                // A single broker succeeds itself at once, and does not watch its leaderships.
+                if !partitions.is_clustered() {
+                    self.end_leadership(waits, log);
+                    self.leadership_changes += 1;
+                    self.note_tiered(log);
+                }
+                Some(step)
+            }
             Advance::Ended => {
                 if !partitions.leads(log) {
                     leaders.report_resignation(peers, self.metadata.feature_level(), log);

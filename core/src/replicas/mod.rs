@@ -17,6 +17,7 @@ mod corruption;
 mod demotions;
 mod disk_tasks;
 mod elections;
+mod eras;
 pub(crate) mod events;
 mod extents;
 mod follower_reads;

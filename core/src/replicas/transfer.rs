@@ -4,6 +4,8 @@
 //! The leader pauses appends until the target has its whole log and every waiting response has
 //! left. Then it steps down and has the target stand at once. Produce requests are held meanwhile,
 //! and are told the new leader. If the target does not catch up in time, the leader goes on.
+//!
+//! A leader changes its [era](crate::partition::eras) by a transfer to itself.
 
 use super::active::ActiveLogs;
 use super::events::Step;
@@ -68,6 +70,8 @@ pub(crate) struct Transfers {
 pub(crate) struct Transfer {
     to: ReplicaId,
     epoch: u32,
+    /// The epoch in which the leader itself is to be elected.
+    next_epoch: Option<u32>,
     /// False while the target catches up, true while it is elected.
     has_resigned: bool,
     is_urgent: bool,
@@ -253,9 +257,36 @@ impl Transfers {
         }
         let (epoch, due) =
             (successors.partitions.at(log).epoch().0, phase_due(successors, now, to));
-        self.active.insert(log, Transfer { to, epoch, has_resigned: false, is_urgent, due });
+        let transfer =
+            Transfer { to, epoch, next_epoch: None, has_resigned: false, is_urgent, due };
+        self.active.insert(log, transfer);
         ticking.wake(log);
         true
+    }
+
+    /// Begins this leader's election in a later epoch, unless another transfer comes first.
+    pub(super) fn begin_reelection(
+        &mut self,
+        successors: Successors<'_>,
+        now: Mono,
+        log: LogId,
+        next_epoch: u32,
+    ) {
+        let replica = &successors.partitions.at(log).replicated.replica;
+        let (to, epoch) = (replica.me(), replica.epoch());
+        // Writes wait for this, so the long pause of a preferred replica does not apply.
+        let must_wait = |(at, _): &(Mono, bool)| now < *at && *at <= now.after_ms(RETRY_MS);
+        if self.has(log)
+            || self.is_stopping()
+            || self.retry_at.get(&log).is_some_and(must_wait)
+            || !replica.hard().configuration.is_voter(to)
+        {
+            return;
+        }
+        let (next_epoch, due) = (Some(next_epoch), phase_due(successors, now, to));
+        let transfer =
+            Transfer { to, epoch, next_epoch, has_resigned: false, is_urgent: false, due };
+        self.active.insert(log, transfer);
     }
 
     /// Advances or ends one transfer.
@@ -271,7 +302,9 @@ impl Transfers {
         let Some(partition) = successors.partitions.get(&log) else { return self.end(log) };
         let (replica, is_late) = (&partition.replicated.replica, transfer.due <= now);
         if transfer.has_resigned {
-            let has_successor = leaders.epoch(log) > Some(transfer.epoch);
+            // A single broker reports no leaders.
+            let has_successor = leaders.epoch(log) > Some(transfer.epoch)
+                || !successors.partitions.is_clustered() && replica.speaks();
             if is_late && !has_successor && !transfer.is_urgent {
                 // It has cost an outage, and this node may win the next election.
                 let retry_at = now.after_ms(RETRY_PREFERRED_MS);
@@ -288,6 +321,15 @@ impl Transfers {
         let is_quiet = replica.high_watermark() == end
             && partition.queue.is_empty()
             && !waits.has_answers_for(log);
+        // A new log has no voters until its creation is durable.
+        if transfer.next_epoch.is_some() && (is_quiet && replica.speaks() || is_late) {
+            if replica.speaks() && replica.high_watermark() == end {
+                return Advance::Resign(self.resign(successors, marks, now, log, transfer.to));
+            }
+            // Its disk may have stalled, and an urgent transfer must get its turn.
+            self.retry_at.insert(log, (now.after_ms(RETRY_MS), false));
+            return self.end(log);
+        }
         if !(is_late || is_level && is_quiet) {
             return Advance::Waiting;
         }
@@ -317,7 +359,8 @@ impl Transfers {
         let due = phase_due(successors, now, to).min(now.after_ms(ELECTION_MS_MAX));
         let transfer = self.active.get_mut(&log).expect("it has begun");
         (transfer.to, transfer.has_resigned, transfer.due) = (to, true, due);
-        Step { log, cause: Cause::Resign { to } }
+        let reelection = transfer.next_epoch.map(|epoch| Cause::Reelect { epoch });
+        Step { log, cause: reelection.unwrap_or(Cause::Resign { to }) }
     }
 
     fn end(&mut self, log: LogId) -> Advance {

@@ -176,6 +176,18 @@ impl Replica {
         }
     }
 
+    /// Acts as on a [`Body::TakeOver`] from the epoch before, so safety needs no further rule.
+    pub(super) fn reelect(&mut self, epoch: Epoch, out: &mut Vec<Effect>) {
+        if !self.speaks() || !(self.epoch() + 2..=EPOCH_MAX).contains(&epoch) {
+            return;
+        }
+        self.enter(epoch - 1, out);
+        match self.is_alone() {
+            true => self.stand(out),
+            false => self.take_over(out),
+        }
+    }
+
     pub(super) fn vote_asked(
         &mut self,
         from: ReplicaId,

@@ -123,6 +123,11 @@ pub enum Cause {
         /// The next leader.
         to: ReplicaId,
     },
+    /// A leader steps down, and stands at once in a later epoch.
+    Reelect {
+        /// Ignored unless it skips at least one epoch.
+        epoch: Epoch,
+    },
 }
 
 /// Everything that a replica wants done, in this order.

@@ -254,6 +254,7 @@ impl Replica {
             Cause::LeaderLost => self.miss_leader(),
             Cause::HandOver { to } => self.hand_over(to, out),
             Cause::Resign { to } => self.resign(to, out),
+            Cause::Reelect { epoch } => self.reelect(epoch, out),
         }
         let standing = self.standing();
         if standing != before {

@@ -39,10 +39,13 @@ impl PipelinedBatch {
         };
         let stream = Stream { conn: call.id.conn, producer_id, topic, index: place.index };
         let partition = place.log.and_then(|log| replicas.partitions.get(&log));
-        let is_established =
-            partition.is_some_and(|p| p.producers.has_batch_below(producer_id, p.high_watermark()));
+        let is_established = partition.is_some_and(|p| {
+            let committed = p.last_cutover().unwrap_or_default()..p.high_watermark();
+            p.producers.has_batch_in(producer_id, committed)
+        });
         let leadership = partition.and_then(|p| Some((p.log, p.leads()?)));
-        let is_unknown = partition.is_some_and(|p| p.producers.seen(producer_id).is_none());
+        let is_unknown = partition
+            .is_some_and(|p| p.producers.seen(producer_id).is_none() || p.has_been_away(&records));
         let leaves_gap = |Partition { producers, .. }: &Partition| {
             is_unknown || matches!(producers.judge(batch), Verdict::OutOfOrder { .. })
         };
