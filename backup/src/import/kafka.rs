@@ -107,6 +107,8 @@ pub type Place = (String, u32);
 /// Everything that is moved.
 #[derive(Default)]
 pub struct Source {
+    /// The topics that were copies of a mirror.
+    pub copies: std::collections::BTreeSet<String>,
     /// Of the cluster.
     pub cluster_id: Option<String>,
     /// What the node's metadata log says; none in the days of ZooKeeper.

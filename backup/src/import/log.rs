@@ -16,6 +16,7 @@ use bytes::Bytes;
 use sordini_core::base::mirror::COPIED_PRODUCER;
 use sordini_core::limits::Limits;
 use sordini_core::metadata::TopicId;
+use sordini_core::partition::eras;
 use sordini_core::partition::{Saved, marker_of};
 use sordini_log::checkpoint::SavedLog;
 use sordini_log::segment::{LogConfig, Whole};
@@ -55,6 +56,10 @@ pub struct Job<'a> {
     pub cut: Option<&'a Cut>,
     /// Whether its topic is compacted, so that gaps are expected.
     pub is_compacted: bool,
+    /// Whether consumers may have read on after this state was saved.
+    pub is_rewound: bool,
+    /// Whether it was the copy of a mirror.
+    pub was_copy: bool,
 }
 
 /// What the partitions that were copied earlier mean for one.
@@ -200,6 +205,10 @@ fn copy_from(
     copy.saved.end = Offset(end);
     if let Some((epoch, _)) = from.epoch.filter(|(e, _)| copy.saved.history.last() < Some(*e)) {
         copy.saved.history.begin(epoch, end);
+    }
+    if job.is_rewound {
+        let last = copy.saved.history.last().unwrap_or(0);
+        copy.saved.history.begin(eras::after_restore(last, job.was_copy), end);
     }
     let ended = copy.end_transactions(*cut)?;
     let clamps = copy.commits.as_mut().zip(ends).map(|(all, ends)| all.clamp(ends, host.now_ms()));

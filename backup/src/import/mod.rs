@@ -28,6 +28,7 @@ use kafka::{KafkaLog, Place, Source};
 use log::{Cut, Earlier, Job, Moved};
 use sordini_core::metadata::topics::check_name;
 use sordini_core::metadata::{FeatureLevel, Fold, Metadata, MetadataRecord, TopicId, is_internal};
+use sordini_core::partition::producers::first_unique_id;
 use sordini_core::seam::NodeId;
 use sordini_log::checkpoint::Checkpoint;
 use sordini_log::{LogDir, LogId};
@@ -112,6 +113,7 @@ pub(crate) fn take(host: &dyn Host, mut source: Source, order: &Order<'_>) -> Re
     let given = order.args.node.or(settings::node_of(&config));
     let node = target.node().or(given).unwrap_or(order.node);
     config.node_id = node;
+    let is_restore = source.rest.is_some();
     if let Some(rest) = source.rest.take() {
         ensure!(is_new, "{} is not empty: choose a new directory", data.display());
         target.metadata = rest;
@@ -141,7 +143,19 @@ pub(crate) fn take(host: &dyn Host, mut source: Source, order: &Order<'_>) -> Re
                 &nothing
             });
             let cut = order.cuts.as_ref().map(|cuts| cuts.get(&place).unwrap_or(&whole));
-            jobs.push(Job { dir, name, topic: topic.id, index, from, cut, is_compacted });
+            let (is_rewound, was_copy) =
+                (is_restore && !is_internal(name), source.copies.contains(name));
+            jobs.push(Job {
+                dir,
+                name,
+                topic: topic.id,
+                index,
+                from,
+                cut,
+                is_compacted,
+                is_rewound,
+                was_copy,
+            });
         }
     }
     target::separate_spellings(&target, &mut jobs);
@@ -316,7 +330,9 @@ fn enter_topics(
         ));
     }
     let seen = moved.iter().map(|moved| moved.producer_id + 1).max().unwrap_or(0);
-    let told = source.metadata.as_ref().map_or(0, |metadata| metadata.producer_id_next);
+    // Without Kafka's metadata, a running producer may have an ID that is in no log.
+    let unique = first_unique_id(metadata.cluster_id().unwrap_or_default());
+    let told = source.metadata.as_ref().map_or(unique, |metadata| metadata.producer_id_next);
     let next = seen.max(told);
     if next > metadata.producer_id_next() {
         apply(metadata, MetadataRecord::ProducerIdBlock { next })?;

@@ -270,6 +270,7 @@ fn source(
             source.logs.insert((topic.name.to_string(), index), log);
         }
         source.topics.insert(topic.name.to_string(), known);
+        source.copies.extend(metadata.mirrors().is_copy(topic.id).then(|| topic.name.to_string()));
     }
     if !unfinished.is_empty() {
         let partitions = names(unfinished);
