@@ -1,6 +1,7 @@
 //! Mirrors between real brokers: copying, failures, the cut-over, and what is built on copies.
 
 mod changes;
+mod clients;
 mod reverse;
 mod secured;
 mod sources;

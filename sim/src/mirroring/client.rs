@@ -199,7 +199,19 @@ impl<'p, 'w> Client<'p, 'w> {
         offset: i64,
         is_committed: bool,
     ) -> Result<Fetched, ErrorCode> {
+        self.fetch_in_epoch(side, place, -1, offset, is_committed).await
+    }
+
+    pub async fn fetch_in_epoch(
+        &mut self,
+        side: Side,
+        place: Place,
+        current_leader_epoch: i32,
+        offset: i64,
+        is_committed: bool,
+    ) -> Result<Fetched, ErrorCode> {
         let partitions = vec![FetchPartition {
+            current_leader_epoch,
             partition: place.1,
             fetch_offset: offset,
             partition_max_bytes: 1 << 20,

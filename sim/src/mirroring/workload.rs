@@ -1,5 +1,7 @@
 //! The clients that move from one cluster to the other: producers, groups and their monitor.
 
+mod reader;
+
 use super::client::{Client, Server, TRANSACTION, checked};
 use super::history::{CONSUMED, LATE, LEDGERS, Place, Sent, TABLE, TRIMMED};
 use super::{Side, Task};
@@ -37,6 +39,7 @@ pub(super) fn tasks<'p, 'w: 'p>(client: &mut dyn FnMut() -> Client<'p, 'w>) -> V
         Box::pin(consume(client(), STAYER)),
         Box::pin(monitor(client())),
         Box::pin(trim(client())),
+        Box::pin(reader::read(client())),
     ]
 }
 
@@ -64,6 +67,11 @@ async fn init(client: &mut Client<'_, '_>, side: Side, is_transactional: bool) -
     let read = |r: InitProducerIdResponse| checked(r.error_code, (r.producer_id, r.producer_epoch));
     let (id, epoch) = client.call((side, server), 4, &request, read).await.ok()?;
     Some(Session { side, id, epoch, is_transactional, sequences: BTreeMap::new() })
+}
+
+/// False if leader epochs begin so high that a cut-over cannot raise them.
+fn has_eras(client: &Client<'_, '_>) -> bool {
+    client.pair().new.scenario.limits.first_leader_epoch < 1 << 30
 }
 
 /// A batch of new records, and the index of its first one in the history.
@@ -112,13 +120,15 @@ async fn send(
                 *session.sequences.entry(to).or_default() += count as i32;
                 return Ok(true);
             }
-            Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)
-                if !session.sequences.contains_key(&to) =>
+            Err(
+                code
+                @ (ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER | ErrorCode::INVALID_PRODUCER_EPOCH),
+            ) if !session.is_transactional && has_eras(client)
+                || code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
+                    && !session.sequences.contains_key(&to) =>
             {
-                let what = format!(
-                    "the first batch of producer {} for {to:?} is out of order",
-                    session.id
-                );
+                let what =
+                    format!("the next batch of producer {} for {to:?} gets {code:?}", session.id);
                 return Err(Failure::new("acked_durability", what));
             }
             Err(code) if code.is_retriable() && !gives_up(client) => client.sleep(BACKOFF_MS).await,
@@ -144,7 +154,10 @@ async fn produce(
     while !client.pair().history.is_over {
         client.sleep(50).await;
         let side = side_of(&client);
-        session.take_if(|session| session.side != side);
+        // A producer that keeps running takes its ID and sequences along.
+        if let Some(moved) = session.take_if(|session| session.side != side) {
+            session = (client.below(3) > 0).then_some(Session { side, ..moved });
+        }
         let Some(open) = &mut session else {
             session = init(&mut client, side, false).await;
             continue;
@@ -154,7 +167,9 @@ async fn produce(
             |client: &Client<'_, '_>| side_of(client) != side || client.pair().history.is_over;
         let exists = to != LATE || client.bound(side, to, true).await.is_ok();
         if exists && !send(&mut client, open, to, gives_up).await? {
-            session = None;
+            // Java and librdkafka bump the epoch by themselves.
+            (open.epoch, open.sequences) = (open.epoch + 1, BTreeMap::new());
+            session.take_if(|_| client.below(8) == 0);
         }
     }
     client.pair().history.producers -= 1;
@@ -173,7 +188,9 @@ async fn transact(mut client: Client<'_, '_>) -> Result<(), Failure> {
         if is_over && unfinished.is_none() {
             break;
         }
-        session.take_if(|session| session.side != home);
+        if let Some(moved) = session.take_if(|session| session.side != home) {
+            session = (client.below(2) == 0).then_some(Session { side: home, ..moved });
+        }
         let Some(open) = &mut session else {
             session = init(&mut client, unfinished.unwrap_or(home), true).await;
             unfinished.take_if(|_| session.is_some());
