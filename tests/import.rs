@@ -190,6 +190,19 @@ fn what_cannot_be_read_is_named_and_left_out_only_when_asked() {
 }
 
 #[test]
+fn a_partition_on_an_unmounted_disk_is_not_taken_for_absent() {
+    let dir = scratch();
+    let kafka = kafka(dir.path());
+    // As with ZooKeeper, only the directories show which partitions exist.
+    fs::remove_dir_all(kafka.join("__cluster_metadata-0")).expect("removed");
+    fs::remove_dir_all(kafka.join("orders-1")).expect("removed");
+    std::os::unix::fs::symlink("../unmounted/orders-1", kafka.join("orders-1")).expect("a link");
+    let out = import(&kafka, &dir.path().join("data"), &[]);
+    let said = text(&out.stderr);
+    assert!(!out.status.success() && said.contains("orders-1 is a link to no"), "{said}");
+}
+
+#[test]
 fn only_a_log_directory_of_kafkas_is_taken() {
     let dir = scratch();
     let out = import(dir.path(), &dir.path().join("data"), &[]);

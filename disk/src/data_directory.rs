@@ -185,7 +185,8 @@ fn take_lock(dir: &Path, root: &OwnedFd) -> Result<File, OpenError> {
 
 /// The directory's format, up to `newest`; none yet if it is empty. Anybody else's is refused.
 fn format_of(dir: &Path, root: &OwnedFd, newest: u32) -> Result<Option<u32>, OpenError> {
-    if dir.join(INCOMPLETE).exists() {
+    let mark = dir.join(INCOMPLETE);
+    if mark.try_exists().map_err(|error| explain(dir, &mark, "look for", os::errno(error)))? {
         return Err(OpenError::Incomplete { dir: dir.into() });
     }
     if dir.join(BACKUP_MANIFEST).exists() && !dir.join(".sordini").exists() {

@@ -206,7 +206,10 @@ impl Source {
     /// Takes the most recent metadata log that is intact.
     fn read_metadata(&mut self, disk: &dyn Disk, dirs: &[PathBuf]) -> Result<()> {
         let mut damaged = Vec::new();
-        for dir in dirs.iter().map(|dir| dir.join(METADATA)).filter(|dir| disk.exists(dir)) {
+        for dir in dirs.iter().map(|dir| dir.join(METADATA)) {
+            if disk.is_absent(&dir)? {
+                continue;
+            }
             let reach = |of: &KafkaMetadata| (of.epoch, of.end);
             match metadata::read(disk, &dir) {
                 Ok(found) if self.metadata.as_ref().is_some_and(|m| reach(m) >= reach(&found)) => {}
@@ -261,7 +264,10 @@ impl Source {
             }
             // One that is deleted, or on its way to another disk, has more behind its name.
             let place = name.rsplit_once('-').and_then(|(t, p)| Some((t, p.parse::<u32>().ok()?)));
-            let Some((topic, index)) = place.filter(|_| disk.is_dir(&path)) else { continue };
+            let Some((topic, index)) = place else { continue };
+            if !is_partition_directory(disk, &path)? {
+                continue;
+            }
             let start = starts.get(&name).copied().unwrap_or(0);
             let log = KafkaLog::read(disk, &path, start)?;
             let high_watermark = high_watermarks.get(&name).copied();
@@ -271,6 +277,18 @@ impl Source {
         }
         Ok(())
     }
+}
+
+/// Whether an entry that is named like a partition is one. An unreadable one may hold records.
+fn is_partition_directory(disk: &dyn Disk, path: &Path) -> Result<bool> {
+    let stat = disk.stat(path).with_context(|| format!("cannot read {}", path.display()))?;
+    ensure!(
+        stat.is_dir || !stat.is_symlink,
+        "{} is a link to no readable directory: mount its disk, or remove the link to import \
+         without it",
+        path.display()
+    );
+    Ok(stat.is_dir)
 }
 
 impl KafkaLog {
