@@ -5,7 +5,7 @@ use super::disk::Files;
 use crate::connect::BrokerArg;
 use crate::output::{count, print, size, visible};
 use anyhow::{Result, ensure};
-use sordini_backup::cluster::{self, Report, Transient};
+use sordini_backup::cluster::{self, Outcome, Transient};
 use sordini_client::{Cluster, Connection, Request, Str, is_disconnected, is_retriable};
 use sordini_wire::message::fetch::{FetchRequest, FetchResponse};
 use sordini_wire::message::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
@@ -13,10 +13,10 @@ use sordini_wire::message::metadata::MetadataResponse;
 use std::path::Path;
 
 /// Creates or updates a backup.
-pub fn run(dir: &Path, broker: &BrokerArg) -> Result<Report> {
+pub fn run(dir: &Path, broker: &BrokerArg) -> Result<Outcome> {
     let connected = broker.connect()?;
     let system = System::secured(connected.security().clone());
-    cluster::run(&system, &mut Client(connected), dir, broker.timeout())
+    cluster::back_up(&system, &mut Client(connected), dir, broker.timeout())
 }
 
 /// Whether a directory is the backup of a cluster.

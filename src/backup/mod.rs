@@ -11,7 +11,7 @@ mod system;
 pub use system::System;
 
 use crate::connect::BrokerArg;
-use crate::output::{count, print, size, visible};
+use crate::output::{complete, count, print, size, visible};
 use crate::private;
 use anyhow::Result;
 use clap::Args;
@@ -40,8 +40,11 @@ pub struct BackupArgs {
 pub fn run(args: &BackupArgs) -> Result<()> {
     let (began, dir) = (Instant::now(), &args.dir);
     private::restrict_umask();
+    let mut missing = Vec::new();
     let (partitions, new_bytes) = if args.cluster.is_given() {
-        let report = cluster::run(dir, &args.cluster)?;
+        let outcome = cluster::run(dir, &args.cluster)?;
+        missing.extend(outcome.shortfall());
+        let report = outcome.report;
         report.omissions.iter().for_each(|what| eprintln!("sordini: {}", visible(what)));
         (report.partitions, report.new_bytes)
     } else {
@@ -53,11 +56,14 @@ pub fn run(args: &BackupArgs) -> Result<()> {
         }
         (report.partitions, report.new_bytes)
     };
-    Ok(print(&format!(
+    let printed = print(&format!(
         "{} ({} new) in {}, {:.1} s\n",
         count(partitions, "partition"),
         size(new_bytes),
         dir.display(),
         began.elapsed().as_secs_f64()
-    ))?)
+    ));
+    // A closed pipe counts as success, and must not hide this.
+    complete(missing)?;
+    Ok(printed?)
 }

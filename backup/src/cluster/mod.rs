@@ -17,6 +17,7 @@ mod passes;
 use crate::disk::Disk;
 use crate::host::{Host, Total};
 use crate::import::batches;
+use crate::text::names;
 use crate::{owned, workers};
 use anyhow::{Result, ensure};
 use copy::{Copy, Destination};
@@ -30,7 +31,7 @@ use sordini_wire::message::list_offsets::{ListOffsetsRequest, ListOffsetsRespons
 use sordini_wire::message::metadata::MetadataResponse;
 use sordini_wire::primitive::Str;
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -76,6 +77,34 @@ pub struct Report {
     pub omissions: Option<String>,
 }
 
+/// A backup that is stored and can be restored, but may lack records.
+#[derive(Clone, Debug)]
+#[must_use]
+#[non_exhaustive]
+pub struct Outcome {
+    /// What was done.
+    pub report: Report,
+    /// The offsets, by partition name, that the cluster deleted before the copy was complete.
+    pub missing: BTreeMap<String, Range<u64>>,
+}
+
+impl Outcome {
+    /// What is missing, with cause and remedy. None if the backup is complete.
+    pub fn shortfall(&self) -> Option<String> {
+        let ranges = self.missing.iter().map(|(partition, offsets)| {
+            format!("{partition} (offsets {} to {})", offsets.start, offsets.end - 1)
+        });
+        (!self.missing.is_empty()).then(|| {
+            format!(
+                "records of {} were deleted faster than they could be copied, so the backup lacks \
+                 them too, and restored consumers skip those that they had not read. To keep them, \
+                 raise retention.ms or retention.bytes",
+                names(ranges)
+            )
+        })
+    }
+}
+
 /// What a backup holds.
 #[derive(Clone, Debug)]
 pub struct Checked {
@@ -96,13 +125,27 @@ pub fn is_backup(disk: &dyn Disk, dir: &Path) -> bool {
     Manifest::is_in(disk, dir)
 }
 
-/// Creates or updates a backup. Transient failures are retried for `timeout`.
+/// Like [`back_up`], but reports missing records only as a warning.
 pub fn run(
     host: &dyn Host,
     cluster: &mut dyn Cluster,
     dir: &Path,
     timeout: Duration,
 ) -> Result<Report> {
+    let outcome = back_up(host, cluster, dir, timeout)?;
+    if let Some(shortfall) = outcome.shortfall() {
+        host.warn(&format!("sordini: {shortfall}"));
+    }
+    Ok(outcome.report)
+}
+
+/// Creates or updates a backup. Transient failures are retried for `timeout`.
+pub fn back_up(
+    host: &dyn Host,
+    cluster: &mut dyn Cluster,
+    dir: &Path,
+    timeout: Duration,
+) -> Result<Outcome> {
     let (disk, mut nodes) = (host.disk(), Nodes::new(host, cluster, timeout)?);
     let (_lock, mut manifest) = Manifest::update(disk, dir)?;
     ensure!(
@@ -135,12 +178,23 @@ pub fn run(
         copy.sync(host.disk(), dir).map(|()| course.done.fetch_add(1, Relaxed))
     })?;
     let new_bytes = copies.values().map(|copy| copy.written).sum();
+    let missing = missing_offsets(&copies, &cut);
     manifest.logs = copies.into_values().map(|copy| copy.log).collect();
     (manifest.cluster_id, manifest.taken_ms) = (nodes.id, cut.taken_ms);
     manifest.commit(disk, dir, &cut.snapshot)?;
     manifest.prune(disk, dir)?;
     let partitions = manifest.logs.len() as u64;
-    Ok(Report { partitions, new_bytes, omissions: cut.snapshot.omissions() })
+    let report = Report { partitions, new_bytes, omissions: cut.snapshot.omissions() };
+    Ok(Outcome { report, missing })
+}
+
+/// The offsets that the partitions had at the cut, and that their copies begin after.
+fn missing_offsets(copies: &BTreeMap<Key, Copy>, cut: &Cut) -> BTreeMap<String, Range<u64>> {
+    let skipped = |(key, Copy { log, .. }): (&Key, &Copy)| {
+        let offsets = cut.starts.get(key).map_or(0, |(start, _)| *start)..log.start;
+        (!offsets.is_empty()).then(|| (format!("{}-{}", log.topic, log.partition), offsets))
+    };
+    copies.iter().filter_map(skipped).collect()
 }
 
 /// Prepares a pass.

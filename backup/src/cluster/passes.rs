@@ -128,7 +128,6 @@ impl Pass {
         place: Destination<'_>,
         mut outdated: Outdated,
     ) -> Result<Outdated> {
-        let mut skipped = BTreeSet::new();
         while !outdated.deleted.is_empty() && outdated.compacted.is_empty() {
             let starts = nodes.retry(|nodes| {
                 // Only the controller can tell that a topic is deleted.
@@ -142,16 +141,7 @@ impl Pass {
                     return Ok(outdated);
                 }
             }
-            skipped.append(&mut outdated.deleted);
             outdated = self.copy(nodes, copies, place)?;
-        }
-        if outdated.is_empty() {
-            nodes.host.warn(&format!(
-                "sordini: records of {} were deleted faster than they could be copied, so the \
-                 backup lacks them too, and restored consumers skip those that they had not read. \
-                 To keep them, raise retention.ms or retention.bytes",
-                partition_names(copies, &skipped)
-            ));
         }
         Ok(outdated)
     }

@@ -364,7 +364,6 @@ impl Host for Machine<'_> {
 
     fn warn(&self, line: &str) {
         let world = &mut self.world.borrow_mut();
-        world.ledger.tolerates(super::OUTRUN, line.contains("deleted faster than"));
         super::tell(world, || line.to_owned());
     }
 

@@ -339,7 +339,13 @@ impl Trial<'_> {
         }
         let mut client = Client { machine: &self.machine, node: 0 };
         cluster::Cluster::reconnect(&mut client);
-        cluster::run(&self.machine, &mut client, dir, Duration::from_secs(30)).map(drop)
+        let outcome = cluster::back_up(&self.machine, &mut client, dir, Duration::from_secs(30))?;
+        if let Some(shortfall) = outcome.shortfall() {
+            let world = &mut self.machine.world.borrow_mut();
+            world.ledger.tolerates(OUTRUN, true);
+            tell(world, || shortfall.clone());
+        }
+        Ok(())
     }
 
     /// Restores or imports until the target is complete, and does what the errors advise. `None`
