@@ -81,13 +81,14 @@ impl Controller {
         }
         self.reassignments.round += 1;
         let (round, count) = (self.reassignments.round, local.limits.scan_items_max);
-        let Changing { queued, running } = replicas.metadata.changing_partitions();
+        let Changing { queued, running, .. } = replicas.metadata.changing_partitions();
         let running = self.reassignments.running_reported.rotate(running, running_max(local));
         let queued = self.reassignments.reported.rotate(queued, count.min(QUEUED_REPORTS));
         for (topic, index, log) in replicas.metadata.changing_among(running.iter().chain(&queued)) {
             self.report_progress(replicas, local, peers, log);
             if round.is_multiple_of(WARNING_ROUNDS) {
                 ctx.facts.extend(replicas.blocked_copy(log).map(Fact::Warning));
+                ctx.facts.extend(held_move(replicas, (topic, index)).map(Fact::Warning));
             }
             self.report_survival(replicas, local, peers, (topic, index), has_conflicts);
         }
@@ -156,7 +157,7 @@ impl Controller {
         let mut records = self.newcomers(peers, ctx);
         // A proposed reassignment is picked up once it is committed.
         let mut losses = std::mem::take(&mut self.reassignments.losses);
-        let Changing { queued, running } = replicas.metadata.changing_partitions();
+        let Changing { queued, running, .. } = replicas.metadata.changing_partitions();
         let is_idle = queued.is_empty()
             && running.is_empty()
             && !replicas.metadata.is_changing(LogId::METADATA);
@@ -222,6 +223,7 @@ impl Controller {
         let partitions = running.filter_map(|place| self.proposed.partition_at(*place));
         let copying = partitions.filter(|partition| {
             !partition.target.is_empty()
+                && !self.proposed.would_strand(partition)
                 && replicas.leader_of(partition.log).is_some()
                 && partition
                     .members
@@ -313,6 +315,17 @@ impl Controller {
         self.resizing = Resizing::default();
         self.balancer.resign();
     }
+}
+
+/// On the controller: the warning about a reassignment that waits for a node's directory.
+fn held_move(replicas: &Replicas, (topic, index): PartitionId) -> Option<String> {
+    let topic = replicas.metadata.topic_by_id(topic).filter(|_| replicas.is_controller())?;
+    let partition = topic.partition(index).filter(|p| replicas.metadata.would_strand(p))?;
+    Some(format!(
+        "{}-{index}: the reassignment waits, because offline partitions still need the previous \
+         data directory of node {}. Restart that node with it, or run `sordini cluster recover`",
+        topic.name, partition.target[0].0
+    ))
 }
 
 fn running_max(local: &Local) -> usize {

@@ -2,7 +2,7 @@
 //! partitions for them. It is derived from the rest of the metadata, and is not stored.
 
 use super::{Metadata, MetadataRecord, NodeId, Partition, PartitionId, TopicId};
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::LogId;
 
 /// See the module.
@@ -12,6 +12,8 @@ pub struct Changing {
     pub queued: BTreeMap<LogId, PartitionId>,
     /// All others.
     pub running: BTreeMap<LogId, PartitionId>,
+    /// By node: the partitions without a quorum that have a voter in an earlier directory of it.
+    stranded: BTreeMap<NodeId, BTreeSet<LogId>>,
 }
 
 impl Changing {
@@ -23,6 +25,10 @@ impl Changing {
     pub(super) fn remove(&mut self, log: LogId) {
         self.queued.remove(&log);
         self.running.remove(&log);
+        self.stranded.retain(|_, logs| {
+            logs.remove(&log);
+            !logs.is_empty()
+        });
     }
 }
 
@@ -69,6 +75,20 @@ impl Metadata {
         self.changing.get(log).is_some() || log == LogId::METADATA && self.own_members_change()
     }
 
+    /// Whether an offline partition waits for an earlier data directory of this node. Its volume
+    /// may just be unmounted, and mounting it would hide whatever the node has stored since.
+    pub fn awaits_directory(&self, node: NodeId) -> bool {
+        self.changing.stranded.contains_key(&node)
+    }
+
+    /// Whether a reassignment would leave a partition only on such nodes.
+    pub(crate) fn would_strand(&self, partition: &Partition) -> bool {
+        let are_unsafe = |nodes: &[NodeId]| nodes.iter().all(|node| self.awaits_directory(*node));
+        !partition.target.is_empty()
+            && are_unsafe(&partition.target)
+            && !are_unsafe(&partition.replicas)
+    }
+
     /// Brings the index up to date after a record was applied.
     pub(super) fn index_changing(&mut self, record: &MetadataRecord) {
         match record {
@@ -106,7 +126,11 @@ impl Metadata {
         let members = &partition.members;
         let is_intact = members.voters.iter().all(|id| !self.is_lost(members, *id));
         match (self.changes(partition), is_intact && partition.is_queued()) {
-            (false, _) => {}
+            (false, _) => {
+                for id in members.voters.iter().filter(|id| !self.is_there(id)) {
+                    changing.stranded.entry(id.node).or_default().insert(partition.log);
+                }
+            }
             (true, true) => _ = changing.queued.insert(partition.log, place),
             (true, false) => _ = changing.running.insert(partition.log, place),
         }

@@ -151,7 +151,7 @@ impl Metadata {
     }
 
     /// Whether the data directory with this replica is still its node's.
-    fn is_there(&self, id: &ReplicaId) -> bool {
+    pub(super) fn is_there(&self, id: &ReplicaId) -> bool {
         DirectoryId::of(*id) == self.directory_of(id.node)
     }
 
@@ -247,6 +247,9 @@ impl Metadata {
             TopicId::METADATA => (&self.members, self.wanted_of_metadata(&is_up)),
             _ => {
                 let partition = self.topic_by_id(topic)?.partition(partition)?;
+                if partition.members.incoming.is_empty() && self.would_strand(partition) {
+                    return None;
+                }
                 (&partition.members, self.wanted_of(partition))
             }
         };

@@ -289,6 +289,7 @@ impl Admin<'_> {
         let alive = open.iter().filter(|node| condition(node).is_some());
         let healthy =
             alive.clone().filter(|node| condition(node).is_some_and(|c| !c.is_impaired()));
+        let healthy = healthy.filter(|node| !self.metadata().awaits_directory(**node));
         let marks = |node: &NodeId| self.metadata().balance().marks(*node);
         let is_marked = |node: &NodeId| marks(node).is_some_and(|marks| marks.trouble.is_some());
         let roomy = |most| healthy.clone().filter(move |n| self.partitions.fullness(**n) <= most);

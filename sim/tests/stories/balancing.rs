@@ -357,6 +357,38 @@ fn no_decommission_or_new_topic_overfills_a_disk() {
     cluster.until("the decommission goes on", 5000, |cluster| cluster.replicas("t").contains(&2));
 }
 
+#[test]
+fn a_node_without_its_volume_gets_no_sole_replica() {
+    const SIZE: u64 = 20_000_000;
+    let mut cluster = Trio::quick();
+    cluster.volumes = [Some((SIZE, 0)); 3];
+    let mut cluster = cluster.start_all();
+    for (name, node) in [("t", 0), ("moved", 1), ("stranded", 2)] {
+        cluster.add_topic(name, &[node]);
+    }
+    cluster.fill("t", 8);
+    cluster.kill(&[2]);
+    let volume = std::mem::take(&mut cluster.disks[2]);
+    cluster.start(&[2]);
+
+    cluster.volumes[..2].fill(Some((SIZE, SIZE / 100 * 85)));
+    super::reassignments::reassign(&mut cluster, &["moved"], |_| vec![2]);
+    cluster.until("a warning", 25_000, |cluster| {
+        cluster.warnings.iter().any(|what| what.contains("moved-0: the reassignment waits"))
+    });
+    cluster.run(5000);
+    cluster.create(0, "new", 1);
+    assert_ne!(cluster.replicas("new"), [2]);
+    assert_eq!((cluster.replicas("t"), cluster.partition("t").target.len()), (vec![0], 0));
+    assert_eq!(cluster.replicas("moved"), [1]);
+
+    cluster.kill(&[2]);
+    cluster.disks[2] = volume;
+    cluster.start(&[2]);
+    cluster.until("the moves", 20_000, |c| c.replicas("moved") == [2] && c.replicas("t") == [2]);
+    assert_eq!(cluster.metadata().without_majority(), []);
+}
+
 /// Freezes the controller and leader for `frozen_ms` of every period, with the default timers.
 fn loses_leaderships(frozen_ms: u64, running_ms: u64, mark: Mark) {
     let mut cluster = Trio::default().start_all();

@@ -58,11 +58,13 @@ impl View<'_> {
                 None if is_well && !self.metadata.is_cordoned(id, at_start) => State::Open,
                 _ => State::Closed,
             };
+            let takes_repairs = state == State::Open && self.metadata.awaits_directory(id);
             let is_steady = seen.is_healthy_for(now, config.cooldown_ms);
             Node {
                 id,
                 rack: verdict.rack.clone(),
-                state,
+                state: if takes_repairs { State::Closed } else { state },
+                takes_repairs,
                 is_up: seen.is_up,
                 may_lead: seen.is_up
                     && marks.trouble.is_none()

@@ -51,6 +51,9 @@ pub struct Node {
     pub is_steady: bool,
     /// Whether copies to it are given up: it is marked, or has been down for a while.
     pub is_unfit: bool,
+    /// Whether it is closed only because its previous data directory is still needed. It may then
+    /// take a lost node's place beside other replicas.
+    pub takes_repairs: bool,
     /// None without a current report.
     pub disk: Option<Disk>,
 }

@@ -148,7 +148,9 @@ impl Planner {
             && layout.total_bytes >= i128::from(layout.config.min_bytes);
         let (mut best, mut obstacle) = (None, Obstacle::NoNode);
         for (to, node) in layout.nodes.iter().enumerate() {
-            if node.state != State::Open || replicas.contains(&to) || !allows(self, to) {
+            let is_repair = layout.nodes[from].state == State::Lost && node.takes_repairs;
+            let is_open = node.state == State::Open || is_repair;
+            if !is_open || replicas.contains(&to) || !allows(self, to) {
                 continue;
             }
             match layout.room(to, percent) {
