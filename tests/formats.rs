@@ -5,6 +5,8 @@
 //! has the rules, and says how the next directories are made.
 
 mod export;
+mod mirror_codec;
+mod mirrors;
 mod nodes;
 mod queues;
 mod state;
@@ -416,7 +418,9 @@ fn every_bucket_that_a_release_wrote_can_be_restored() {
                 .iter()
                 .any(|k| topic.settings.contains_key(*k))
         });
-        assert_eq!(Vec::from_iter(manifest.topics.keys()), ["history", "jobs", "settings"]);
+        let mut expected = vec!["history", "jobs", "settings"];
+        expected.extend((format >= 5).then_some("trickle"));
+        assert_eq!(Vec::from_iter(manifest.topics.keys()), expected);
         // The topics of a cluster remember how many replicas they had.
         for topic in manifest.topics.values_mut().filter(|_| name.starts_with("cluster-")) {
             topic.settings.insert("replication.factor".into(), "3".into());

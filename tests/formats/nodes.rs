@@ -37,25 +37,30 @@ impl Nodes {
         nodes
     }
 
-    /// Starts them with more settings.
-    pub fn start_with(dirs: &[PathBuf], settings: &[&str]) -> Nodes {
+    /// Starts no more nodes than a quorum needs.
+    pub fn start_majority(dirs: &[PathBuf]) -> Nodes {
+        Nodes::start_first(dirs.len() / 2 + 1, dirs, &[])
+    }
+
+    fn start_first(count: usize, dirs: &[PathBuf], settings: &[&str]) -> Nodes {
+        let data = dirs[0].ancestors().find(|dir| dir.ends_with("data")).expect("a fixture");
+        let bucket = data.with_file_name("bucket");
+        let url = format!("remote.log.storage.url=file://{}", bucket.display());
+        let store = ["remote.log.storage.system.enable=true", &url];
+        let settings = [settings, if bucket.exists() { &store } else { &[] }].concat();
         let mut args = vec!["--http", "127.0.0.1:0", "--http-rest", "--http-token", TOKEN];
-        args.extend(SETTINGS.iter().chain(settings).flat_map(|setting| ["--set", setting]));
+        args.extend(SETTINGS.iter().chain(&settings).flat_map(|setting| ["--set", setting]));
         if let [data] = dirs {
             return Nodes(vec![Broker::start(data, &args)]);
         }
         let layout = Layout::new(dirs.len());
         let start = |id: usize| layout.start_by(Command::new(PROGRAM), id, &dirs[id - 1], &args);
-        Nodes(start_all(1..=dirs.len(), start))
+        Nodes(start_all(1..=count, start))
     }
 
     /// Starts them with more settings, and with the fixture's bucket if it has one.
     pub fn start_with_bucket(dirs: &[PathBuf], settings: &[&str]) -> Nodes {
-        let data = dirs[0].ancestors().find(|dir| dir.ends_with("data")).expect("a fixture");
-        let bucket = data.with_file_name("bucket");
-        let url = format!("remote.log.storage.url=file://{}", bucket.display());
-        let store = ["remote.log.storage.system.enable=true", &url];
-        Nodes::start_with(dirs, &[settings, if bucket.exists() { &store } else { &[] }].concat())
+        Nodes::start_first(dirs.len(), dirs, settings)
     }
 
     /// The value of `--broker`.
@@ -67,6 +72,11 @@ impl Nodes {
     pub fn run(&self, words: &str, input: &str) -> String {
         let words = format!("{words} --broker {}", self.addresses());
         client(&words.split(' ').collect::<Vec<_>>(), input)
+    }
+
+    /// What it prints with `--json`.
+    pub fn json(&self, words: &str) -> serde_json::Value {
+        serde_json::from_str(&self.run(&format!("{words} --json"), "")).expect("JSON")
     }
 
     /// Sends a request to one node after the other, until its error `code` is final.

@@ -29,12 +29,8 @@ pub struct Queues {
     has_resumed: bool,
 }
 
-fn json_of(nodes: &Nodes, words: &str) -> Value {
-    serde_json::from_str(&nodes.run(&format!("{words} --json"), "")).expect("JSON")
-}
-
 fn start_offset(nodes: &Nodes, group: &str) -> Value {
-    json_of(nodes, &format!("group describe {group}"))[0]["partitions"][0]["start"].clone()
+    nodes.json(&format!("group describe {group}"))[0]["partitions"][0]["start"].clone()
 }
 
 /// Whether a queue has a dead letter for this offset of `jobs`, and no other.
@@ -53,7 +49,7 @@ impl Queues {
         assert!(!nodes.run("group list", "").contains("gone"), "it was deleted");
         assert!(nodes.run("group config workers", "").contains("dlq.jobs"));
 
-        let app = &json_of(nodes, "group describe app")[0];
+        let app = &nodes.json("group describe app")[0];
         let subtopologies = app["topology"]["subtopologies"].as_array().map(Vec::len);
         assert_eq!(subtopologies, Some(3), "{app}");
 
@@ -65,7 +61,7 @@ impl Queues {
     /// What a restore from the bucket loses is there too.
     pub fn verify_local(&self, nodes: &Nodes) {
         assert!(has_letter(nodes, "dlq.jobs", 3));
-        let app = &json_of(nodes, "group describe app")[0];
+        let app = &nodes.json("group describe app")[0];
         let mut rows = app["partitions"].as_array().into_iter().flatten();
         let orders = rows.find(|row| row["topic"] == "orders");
         assert_eq!(orders.map(|row| &row["committed"]), Some(&json!(1)), "{app}");
@@ -124,9 +120,11 @@ fn resume_streams(nodes: &Nodes) {
         warmup_tasks: Some(Vec::new()),
         ..Default::default()
     };
-    until("all five tasks", || {
+    let merged = nodes.json("topic describe app-merged")["partitions"].as_array().map(Vec::len);
+    let tasks = 4 + merged.expect("partitions");
+    until("all tasks", || {
         let response = nodes.ask(&request, 0, |r: &StreamsGroupHeartbeatResponse| r.error_code);
         assert_eq!(response.error_code, 0, "{response:?}");
-        response.active_tasks.iter().flatten().map(|of| of.partitions.len()).sum::<usize>() == 5
+        response.active_tasks.iter().flatten().map(|of| of.partitions.len()).sum::<usize>() == tasks
     });
 }

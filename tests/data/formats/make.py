@@ -248,6 +248,28 @@ class Writer:
         first = f"{'*/' if self.nodes > 1 else ''}history-*/{0:020}*.log"
         until("the local retention", lambda: not any(self.data.glob(first)))
 
+    def merge_chunks(self) -> None:
+        """`trickle` uploads one record at a time, until the bucket has a chunk with several."""
+        self.create("trickle", 1, {"remote.storage.enable": "true", "local.retention.bytes": "0"})
+        producer, records = self.producer(), self.topics["trickle"].partitions[0].records
+        chunks = self.data.with_name("bucket") / "topics"
+
+        def most_in_a_chunk() -> int:
+            try:
+                return max(path.read_bytes().count(b"<drop>") for path in chunks.glob("*/*/[!.]*"))
+            except FileNotFoundError:
+                return 0
+
+        def is_offloaded(offset: int) -> bool:
+            logs = self.data.glob(f"{'*/' if self.nodes > 1 else ''}trickle-0/*.log")
+            return any(int(path.name[:20]) > offset for path in logs)
+
+        while most_in_a_chunk() < 2:
+            record = Record(int(time.time() * 1000), None, b"<drop>", [])
+            records[send(producer, "trickle", 0, record).get(30).offset] = record
+            until("the upload", lambda: is_offloaded(max(records)))
+        producer.close()
+
     def join_and_leave(self) -> None:
         """Node 4 joins the cluster and is decommissioned."""
         command = [*self.broker.serve, "--node", "4", "--peers", f"4@{reserve()}", "--log", "error"]
@@ -362,6 +384,7 @@ def fill(program: str, data: Path, nodes: int, killed: bool) -> Writer:
     if killed:
         writer.state.run("cluster", "features", "--upgrade")
     writer.tier()
+    writer.merge_chunks()
     writer.queues = queues.write(writer.state, writer.broker.cluster, writer.broker.sasl)
     if nodes > 1:
         writer.join_and_leave()
@@ -381,8 +404,8 @@ def fill(program: str, data: Path, nodes: int, killed: bool) -> Writer:
     return writer
 
 
-def pack(data: Path, archive: Path) -> None:
-    """Packs the directory, with neither owners nor times."""
+def pack(data: Path, archive: Path, *siblings: str) -> None:
+    """Packs the directory, its bucket and `siblings`, with neither owners nor times."""
 
     def plain(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
         entry.uid = entry.gid = entry.mtime = 0
@@ -391,7 +414,8 @@ def pack(data: Path, archive: Path) -> None:
 
     with tarfile.open(archive, "w:gz", compresslevel=9) as tar:
         tar.add(data, "data", filter=plain)
-        tar.add(data.with_name("bucket"), "bucket", filter=plain)
+        for name in ["bucket", *siblings]:
+            tar.add(data.with_name(name), name, filter=plain)
 
 
 def main() -> None:

@@ -73,6 +73,8 @@ def share_groups(state: State, cluster: Cluster) -> None:
         ("gone", "", 10 * [ACCEPT]),
     ]:
         settings = ["--set=share.auto.offset.reset=earliest", f"--set={QUEUE}={queue}"]
+        # From format 5 on, a window stores when the pause of a released record ends.
+        settings.append("--set=share.redelivery.backoff.ms=1000")
         state.run("group", "config", group, *settings)
         topic_id = cluster.share_heartbeat(group, "member", 0, "jobs")
         cluster.acknowledge(group, "member", topic_id, verdicts)
