@@ -1,4 +1,4 @@
-//! The object store of tiered storage: an S3 bucket or a directory.
+//! The object store of tiered storage: S3, Azure Blob Storage, Google Cloud Storage or a directory.
 //!
 //! A [`Store`] only moves bytes. It sends each request once, and reports a success or a missing
 //! object only if the store has proved it. Retries, concurrency and the verification of reads
@@ -6,22 +6,29 @@
 
 #![warn(missing_docs)]
 
+mod azure;
+mod bucket;
 mod directory;
+mod google;
 mod location;
 mod mount;
 mod s3;
+mod target;
 
 pub use location::Location;
 
 use anyhow::{Context, Result};
+use bucket::Bucket;
+use bucket::dialect::Service;
+use bucket::variables::Variables;
 use directory::Directory;
-use s3::{Bucket, Variables};
 use sordini_core::seam::store::{
     StoreCompletion, StoreError, StoreErrorKind, StoreOp, StoreRequest, StoreResult,
 };
 use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
+use target::Target;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
 
@@ -33,11 +40,11 @@ const DIRECTORY_REQUESTS_MAX: usize = 8;
 pub struct Options {
     /// Refuses every write and deletion.
     pub is_read_only: bool,
-    /// Asks the EC2 instance metadata service if there are no other credentials.
+    /// Asks the instance metadata service if there are no other credentials.
     pub uses_instance_metadata: bool,
     /// The timeout of [`Store::execute`].
     pub timeout: Duration,
-    /// Replaces `HOME` and the `AWS_*` variables of the process.
+    /// Replaces the environment variables of the process.
     pub variables: Option<BTreeMap<String, String>>,
 }
 
@@ -69,28 +76,39 @@ enum Backend {
 }
 
 impl Store {
-    /// Opens `s3://BUCKET/PREFIX` or `file:///DIRECTORY`. It sends no request, so it succeeds
-    /// during an outage. A missing directory is created, unless the store is read-only.
+    /// Opens `s3://BUCKET/PREFIX`, `az://CONTAINER/PREFIX`, `gs://BUCKET/PREFIX` or
+    /// `file:///DIRECTORY`. It sends no request, so it succeeds during an outage. A
+    /// missing directory is created, unless the store is read-only.
     pub fn open(url: &str, options: &Options) -> Result<Store> {
-        Store::at(&url.parse()?, options)
+        Store::start(&url.parse()?, options)
     }
 
     /// Like [`Store::open`], with a parsed URL.
     pub fn at(location: &Location, options: &Options) -> Result<Store> {
-        let variables = Variables::new(options.variables.clone());
+        Store::start(&location.into(), options)
+    }
+
+    fn start(location: &Target, options: &Options) -> Result<Store> {
+        let mut warnings = BTreeMap::new();
+        let mut open = |service: &'static Service, name: &str, prefix: &str| {
+            let variables = Variables::new(service, options.variables.clone());
+            let dialect = (service.open)(name, &variables, options.uses_instance_metadata)?;
+            let bucket = Bucket::new(location, prefix, dialect, &variables)?;
+            variables.warn_of_unused();
+            warnings = variables.into_warnings();
+            anyhow::Ok(Backend::Bucket(bucket.into()))
+        };
         let backend = match location {
-            Location::S3 { bucket, prefix } => {
-                Bucket::open(bucket, prefix, &variables, options.uses_instance_metadata)
-                    .map(|bucket| Backend::Bucket(bucket.into()))
-            }
-            Location::Directory(root) => Directory::open(root, options.is_read_only).map(|root| {
+            Target::S3 { bucket, prefix } => open(&s3::SERVICE, bucket, prefix),
+            Target::Azure { container, prefix } => open(&azure::SERVICE, container, prefix),
+            Target::Google { bucket, prefix } => open(&google::SERVICE, bucket, prefix),
+            Target::Directory(root) => Directory::open(root, options.is_read_only).map(|root| {
                 Backend::Directory(root.into(), Semaphore::new(DIRECTORY_REQUESTS_MAX).into())
             }),
         };
         let backend = backend.with_context(|| format!("cannot open {location}"))?;
         let (runtime, _stop) = start_thread().context("cannot start the object store's thread")?;
         let Options { is_read_only, timeout, .. } = *options;
-        let warnings = variables.into_warnings();
         Ok(Store { backend, is_read_only, timeout, warnings, runtime, _stop })
     }
 

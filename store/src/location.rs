@@ -1,11 +1,12 @@
 //! The URL of a store.
 
-use anyhow::{Error, Result, bail, ensure};
+use crate::target::Target;
+use anyhow::{Error, Result, bail};
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-/// Where the objects are.
+/// A place in S3, or a directory. [`crate::Store::open`] also takes the URLs of other services.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Location {
     /// `s3://BUCKET/PREFIX`.
@@ -24,35 +25,17 @@ impl FromStr for Location {
 
     /// No error repeats the URL, since a wrong one may contain a password.
     fn from_str(url: &str) -> Result<Location> {
-        if let Some(path) = url.strip_prefix("file://") {
-            ensure!(path.starts_with('/'), "expected an absolute path, as in file:///mnt/history");
-            return Ok(Location::Directory(path.into()));
+        match url.parse()? {
+            Target::S3 { bucket, prefix } => Ok(Location::S3 { bucket, prefix }),
+            Target::Directory(path) => Ok(Location::Directory(path)),
+            _ => bail!("expected s3:// or file://; pass other URLs to Store::open"),
         }
-        let Some(path) = url.strip_prefix("s3://") else {
-            bail!(
-                "expected s3://BUCKET/PREFIX or file:///DIRECTORY; the address of an \
-                 S3-compatible store goes in AWS_ENDPOINT_URL"
-            );
-        };
-        let path = path.trim_end_matches('/');
-        ensure!(
-            is_key(path),
-            "expected s3://BUCKET/PREFIX, with names of letters, digits and `-_.`; the endpoint \
-             and the credentials go in AWS_* variables"
-        );
-        Ok(match path.split_once('/') {
-            Some((name, rest)) => Location::S3 { bucket: name.into(), prefix: format!("{rest}/") },
-            None => Location::S3 { bucket: path.into(), prefix: String::new() },
-        })
     }
 }
 
 impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Location::S3 { bucket, prefix } => write!(f, "s3://{bucket}/{prefix}"),
-            Location::Directory(path) => write!(f, "file://{}", path.display()),
-        }
+        Target::from(self).fmt(f)
     }
 }
 

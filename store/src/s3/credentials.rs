@@ -4,11 +4,12 @@
 //! another source is missing or incomplete. So the choice is made here, and it gets the settings of
 //! that one source.
 
-use super::diagnosis::cause;
-use super::endpoint::{self, Endpoint};
-use super::http::Http;
+use super::endpoint::Endpoint;
 use super::profile::Profile;
-use super::variables::Variables;
+use crate::bucket::address::{self, warn_if_plain};
+use crate::bucket::diagnosis::cause;
+use crate::bucket::http::Http;
+use crate::bucket::variables::Variables;
 use anyhow::{Result, anyhow, bail, ensure};
 use object_store::RetryConfig;
 use object_store::aws::{
@@ -104,7 +105,7 @@ impl Credentials {
         else {
             return Ok(None);
         };
-        let url = endpoint::parse(FULL_URI, uri.split('?').next().unwrap_or(uri))?;
+        let url = address::parse(FULL_URI, uri.split('?').next().unwrap_or(uri))?;
         warn_if_plain(FULL_URI, &url, variables);
         let settings =
             [(Key::ContainerCredentialsFullUri, uri), (Key::ContainerAuthorizationTokenFile, file)];
@@ -118,7 +119,7 @@ impl Credentials {
         );
         let names = ["AWS_EC2_METADATA_SERVICE_ENDPOINT", "AWS_METADATA_ENDPOINT"];
         let (name, url) = variables.first(&names).unwrap_or((names[0], INSTANCE_SERVICE));
-        let url = endpoint::parse(name, url)?;
+        let url = address::parse(name, url)?;
         warn_if_plain(name, &url, variables);
         let falls_back = variables.flag("AWS_IMDSV1_FALLBACK")?.unwrap_or_default().to_string();
         let settings = [
@@ -134,10 +135,9 @@ impl Credentials {
         source: String,
         variables: &Variables,
     ) -> Result<Credentials> {
-        let connect = if endpoint::is_local(url) { Http::direct } else { Http::new };
         let builder = AmazonS3Builder::new()
             .with_bucket_name("unused")
-            .with_http_connector(connect(url, variables)?)
+            .with_http_connector(Http::for_credentials(url, variables)?)
             .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() });
         let builder = settings.iter().fold(builder, |all, (key, to)| all.with_config(*key, *to));
         let client = builder.build().map_err(|error| anyhow!("{source}: {}", cause(&error)))?;
@@ -146,12 +146,11 @@ impl Credentials {
 
     /// The current keys, or why there are none.
     pub async fn get(&self) -> Result<Arc<AwsCredential>, String> {
-        let keys = match &self.provider {
+        match &self.provider {
             Provider::Keys(keys) => Ok(keys.clone()),
             Provider::File(profile) => profile.read().map(Arc::new).map_err(|e| format!("{e:#}")),
             Provider::Service(service) => service.get_credential().await.map_err(|e| cause(&e)),
-        };
-        keys.map_err(|cause| format!("cannot get credentials from {}: {cause}", self.source))
+        }
     }
 }
 
@@ -164,12 +163,6 @@ fn pair<'a>(
         (Some(_), None) => bail!("{first} is set, so set {second} too"),
         (None, Some(_)) => bail!("{second} is set, so set {first} too"),
         (first, second) => Ok(first.zip(second)),
-    }
-}
-
-fn warn_if_plain(name: &str, url: &Url, variables: &Variables) {
-    if url.scheme() != "https" && !endpoint::is_local(url) {
-        variables.warn(name, "Tokens and keys cross the network unencrypted; use https://.");
     }
 }
 

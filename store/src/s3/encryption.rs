@@ -1,6 +1,6 @@
 //! The headers that ask for server-side encryption. Without them, the bucket's default applies.
 
-use super::variables::Variables;
+use crate::bucket::variables::Variables;
 use anyhow::{Context, Result, bail};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use md5::{Digest, Md5};

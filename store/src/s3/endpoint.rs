@@ -1,9 +1,9 @@
 //! The addresses of the bucket and of STS.
 
-use super::variables::Variables;
+use crate::bucket::address::{parse, parse_confidential};
+use crate::bucket::variables::Variables;
 use anyhow::{Context, Result, bail, ensure};
 use reqwest::Url;
-use std::net::IpAddr;
 
 const FIPS: &str = "AWS_USE_FIPS_ENDPOINT";
 /// The domain of AWS's regions, by the start of their names.
@@ -80,9 +80,7 @@ impl Endpoint {
     pub fn sts(&self, variables: &Variables) -> Result<Url> {
         const STS: &str = "AWS_ENDPOINT_URL_STS";
         if let Some(url) = variables.get(STS) {
-            let url = parse(STS, url)?;
-            ensure!(url.scheme() == "https" || is_local(&url), "{STS} must begin with https://");
-            return Ok(url);
+            return parse_confidential(STS, url);
         }
         let region = &self.region;
         // GovCloud's ordinary endpoints are its FIPS ones.
@@ -96,25 +94,6 @@ impl Endpoint {
             );
         }
         parse("AWS_REGION", &of_aws)
-    }
-}
-
-/// No error repeats the URL, since a wrong one may contain a password.
-pub(super) fn parse(name: &str, url: &str) -> Result<Url> {
-    let is_valid = |url: &Url| {
-        matches!(url.scheme(), "http" | "https") && !url.as_str().contains(['@', '?', '#'])
-    };
-    let parsed = Url::parse(url).ok().filter(|parsed| is_valid(parsed) && !url.contains(' '));
-    parsed.with_context(|| format!("{name} must be https://HOST[:PORT], without credentials"))
-}
-
-/// Whether a request stays on this machine, or with its hypervisor.
-pub(super) fn is_local(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default();
-    match host.trim_matches(['[', ']']).parse() {
-        Ok(IpAddr::V4(address)) => address.is_loopback() || address.is_link_local(),
-        Ok(IpAddr::V6(address)) => address.is_loopback() || host.starts_with("[fd00:ec2:"),
-        Err(_) => host == "localhost",
     }
 }
 

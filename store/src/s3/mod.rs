@@ -1,54 +1,37 @@
-//! A prefix in an S3 bucket.
-//!
-//! `object_store` signs the requests and renews the credentials, but its S3 client is not used.
-//! That follows redirects, cannot send `Content-MD5`, takes any XML document for an empty listing,
-//! and fails a whole page for one key that is not a valid path.
+//! The dialect of S3 and of compatible servers.
 
 mod credentials;
-mod diagnosis;
 mod encryption;
 mod endpoint;
-mod http;
-mod listing;
 mod profile;
-mod response;
-mod variables;
-mod xml;
 
-pub(crate) use variables::Variables;
-
-use crate::failure;
+use crate::bucket::diagnosis::Diagnosis;
+use crate::bucket::dialect::{Dialect, Operation, Pending, Service};
+use crate::bucket::response::Response;
+use crate::bucket::variables::Variables;
 use anyhow::{Result, ensure};
-use base64::prelude::{BASE64_STANDARD, Engine};
-use bytes::Bytes;
 use credentials::Credentials;
-use diagnosis::Diagnosis;
 use encryption::Encryption;
 use endpoint::Endpoint;
-use http::{BODY_BYTES_MAX, Http};
-use listing::Page;
-use md5::{Digest, Md5};
-use object_store::PutPayload;
-use object_store::aws::{AwsAuthorizer, AwsCredential};
-use object_store::client::{HttpRequest, HttpRequestBody};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use reqwest::Method;
-use reqwest::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderValue, IF_NONE_MATCH, RANGE};
-use response::Response;
-use sordini_core::seam::store::{
-    LIST_KEYS_MAX, StoreErrorKind, StoreOk, StoreRequest, StoreResult,
+use object_store::aws::{AmazonS3ConfigKey, AwsAuthorizer};
+use object_store::client::HttpRequest;
+use reqwest::header::{HeaderMap, HeaderValue, IF_NONE_MATCH};
+
+pub(crate) static SERVICE: Service = Service {
+    name: "S3",
+    variable_prefix: "AWS_",
+    endpoint_variable: "AWS_ENDPOINT_URL",
+    not_found: "NoSuchKey",
+    is_setting: |name| name.to_lowercase().parse::<AmazonS3ConfigKey>().is_ok(),
+    // CloudFront adds `x-amz-cf-*` to its own pages too.
+    is_own_header: |name| {
+        name.starts_with("x-amz-") && !name.starts_with("x-amz-cf-") || name.starts_with("x-goog-")
+    },
+    open: S3::open,
 };
 
-/// What a signed query must escape.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-/// Room for a page whose keys have the greatest length, and are escaped throughout.
-const PAGE_BYTES_MAX: u64 = 16 << 20;
-
-pub(crate) struct Bucket {
-    name: String,
-    prefix: String,
+struct S3 {
     endpoint: Endpoint,
-    http: Http,
     credentials: Credentials,
     encryption: Encryption,
     signs_requests: bool,
@@ -56,32 +39,12 @@ pub(crate) struct Bucket {
     is_requester_paying: bool,
 }
 
-/// A request before it is signed.
-struct Call {
-    method: Method,
-    /// What follows the bucket in the URL.
-    target: String,
-    headers: HeaderMap,
-    body: HttpRequestBody,
-    sha256: Option<ring::digest::Digest>,
-    /// The longest body that a successful response can have.
-    response_bytes_max: u64,
-}
-
-impl Call {
-    fn new(method: Method, target: String) -> Call {
-        let (headers, body) = (HeaderMap::new(), HttpRequestBody::empty());
-        Call { method, target, headers, body, sha256: None, response_bytes_max: BODY_BYTES_MAX }
-    }
-}
-
-impl Bucket {
-    pub fn open(
+impl S3 {
+    fn open(
         name: &str,
-        prefix: &str,
         variables: &Variables,
         uses_instance_metadata: bool,
-    ) -> Result<Bucket> {
+    ) -> Result<Box<dyn Dialect>> {
         ensure!(
             !variables.flag("AWS_S3_EXPRESS")?.unwrap_or_default(),
             "AWS_S3_EXPRESS: a directory bucket does not list its keys in order; unset it, and use \
@@ -94,10 +57,7 @@ impl Bucket {
         let endpoint = Endpoint::new(name, variables)?;
         let has_tls = endpoint.address.scheme() == "https";
         let payer = "AWS_REQUEST_PAYER";
-        let bucket = Bucket {
-            name: name.into(),
-            prefix: prefix.into(),
-            http: Http::new(&endpoint.address, variables)?,
+        Ok(Box::new(S3 {
             credentials: Credentials::choose(variables, &endpoint, uses_instance_metadata)?,
             encryption: Encryption::new(variables)?,
             signs_requests,
@@ -108,157 +68,118 @@ impl Bucket {
                 .is_some_and(|value| value.eq_ignore_ascii_case("requester"))
                 || variables.flag(payer)?.unwrap_or_default(),
             endpoint,
-        };
-        variables.warn_of_unused();
-        Ok(bucket)
+        }))
+    }
+}
+
+impl Dialect for S3 {
+    fn service(&self) -> &'static Service {
+        &SERVICE
     }
 
-    pub fn route(&self) -> String {
-        format!("{}, with credentials from {}", self.endpoint.url, self.credentials.source)
+    fn url(&self) -> &str {
+        &self.endpoint.url
     }
 
-    pub async fn execute(&self, request: StoreRequest) -> StoreResult {
-        let keys = self.credentials.get().await;
-        let keys = keys.map_err(|why| failure(StoreErrorKind::Refused, why))?;
-        let (action, key, result) = match &request {
-            StoreRequest::Put { key, body } => {
-                ("s3:PutObject", key, self.put(&keys, key, body, false).await)
-            }
-            StoreRequest::Create { key, body } => {
-                ("s3:PutObject", key, self.put(&keys, key, body, true).await)
-            }
-            StoreRequest::Get { key, at, len } => {
-                ("s3:GetObject", key, self.get(&keys, key, *at, *len).await)
-            }
-            StoreRequest::List { prefix, after } => {
-                ("s3:ListBucket", prefix, self.list(&keys, prefix, after.as_deref()).await)
-            }
-            StoreRequest::Delete { key } => ("s3:DeleteObject", key, self.delete(&keys, key).await),
+    fn credential_source(&self) -> &str {
+        &self.credentials.source
+    }
+
+    fn signs_bodies(&self) -> bool {
+        self.signs_bodies
+    }
+
+    fn headers(&self, operation: Operation) -> HeaderMap {
+        let mut headers = match operation {
+            Operation::Put | Operation::Create => self.encryption.of_puts.clone(),
+            Operation::Get => self.encryption.of_gets.clone(),
+            Operation::List | Operation::Delete => HeaderMap::new(),
         };
-        result.map_err(|found| {
-            let Bucket { name, prefix, .. } = self;
-            let remedy = found.remedy(action, &self.credentials.source, &self.endpoint.url);
-            let remedy = remedy.map(|text| format!("; {text}")).unwrap_or_default();
-            failure(found.kind, format!("s3://{name}/{prefix}{key}: {}{remedy}", found.cause))
+        if operation == Operation::Create {
+            headers.insert(IF_NONE_MATCH, HeaderValue::from_static("*"));
+        }
+        headers
+    }
+
+    fn authorize<'a>(
+        &'a self,
+        request: &'a mut HttpRequest,
+        sha256: Option<&'a [u8]>,
+    ) -> Pending<'a, ()> {
+        Box::pin(async move {
+            let keys = self.credentials.get().await;
+            let keys =
+                keys.map_err(|why| Diagnosis::no_credentials(&self.credentials.source, &why))?;
+            if !self.signs_requests {
+                return Ok(());
+            }
+            AwsAuthorizer::new(&keys, "s3", &self.endpoint.region)
+                .with_sign_payload(self.signs_bodies)
+                .with_request_payer(self.is_requester_paying)
+                .try_authorize(request, sha256)
+                .map_err(|error| Diagnosis::unsent(&error))
         })
     }
 
-    fn object(&self, method: Method, key: &str) -> Call {
-        Call::new(method, format!("/{}{key}", self.prefix))
-    }
-
-    async fn put(
-        &self,
-        keys: &AwsCredential,
-        key: &str,
-        body: &[Bytes],
-        is_conditional: bool,
-    ) -> Result<StoreOk, Diagnosis> {
-        let body: PutPayload = body.iter().filter(|part| !part.is_empty()).cloned().collect();
-        let (parts, signs_bodies) = (body.clone(), self.signs_bodies);
-        // On this thread, it would hold up all reads.
-        let hashed = tokio::task::spawn_blocking(move || digests(&parts, signs_bodies)).await;
-        let (md5, sha256) = hashed.map_err(|error| Diagnosis::unsent(&error))?;
-        let mut headers = self.encryption.of_puts.clone();
-        // The one checksum that all S3 servers know. Unknown ones are ignored without an error.
-        headers.insert("content-md5", ascii(BASE64_STANDARD.encode(md5)));
-        headers.insert(CONTENT_LENGTH, body.content_length().into());
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
-        if is_conditional {
-            headers.insert(IF_NONE_MATCH, HeaderValue::from_static("*"));
+    fn stored(&self, response: &Response, md5: &[u8]) -> Result<(), Diagnosis> {
+        let etag = response.etag().ok_or_else(|| Diagnosis::of(response))?;
+        let is_encrypted = response.headers.keys().any(|name| name.as_str().contains("encryption"));
+        // The ETag of an encrypted object looks like an MD5, but is none.
+        let is_md5 = etag.len() == 32 && etag.bytes().all(|byte| byte.is_ascii_hexdigit());
+        if response.has_md5(md5) || response.has_store_header() && (is_encrypted || !is_md5) {
+            return Ok(());
         }
-        let call = Call { headers, body: body.into(), sha256, ..self.object(Method::PUT, key) };
-        self.send(keys, call).await?.stored(&md5, is_conditional).map(|()| StoreOk::Done)
+        Err(if is_md5 { Diagnosis::wrong_checksum("ETag") } else { Diagnosis::of(response) })
     }
 
-    async fn get(
-        &self,
-        keys: &AwsCredential,
-        key: &str,
-        at: u64,
-        len: u64,
-    ) -> Result<StoreOk, Diagnosis> {
-        // Servers parse the range as signed numbers.
-        let end = at.saturating_add(len.max(1)).min(i64::MAX as u64);
-        let at = at.min(end - 1);
-        let mut headers = self.encryption.of_gets.clone();
-        headers.insert(RANGE, ascii(format!("bytes={at}-{}", end - 1)));
-        let response_bytes_max = (end - at).max(BODY_BYTES_MAX);
-        let call = Call { headers, response_bytes_max, ..self.object(Method::GET, key) };
-        self.send(keys, call).await?.read(at..end).map(StoreOk::Bytes)
+    fn already_exists(&self, response: &Response, code: &str) -> bool {
+        // Not 409: the other write of such a conflict may still fail.
+        matches!(response.status.as_u16(), 304 | 412)
+            && (!code.is_empty() || response.has_store_header())
     }
 
-    async fn delete(&self, keys: &AwsCredential, key: &str) -> Result<StoreOk, Diagnosis> {
-        self.send(keys, self.object(Method::DELETE, key)).await?.deleted().map(|()| StoreOk::Done)
+    fn is_deleted(&self, response: &Response) -> bool {
+        response.status == 204
+            || response.status == 200 && response.is_blank() && response.has_store_header()
     }
 
-    async fn list(
-        &self,
-        keys: &AwsCredential,
-        prefix: &str,
-        after: Option<&str>,
-    ) -> Result<StoreOk, Diagnosis> {
-        let within = format!("{}{prefix}", self.prefix);
-        // SeaweedFS lists nothing after a key that precedes the prefix.
-        let after = after.filter(|key| *key > prefix).map(|key| format!("{}{key}", self.prefix));
-        let parameter = |name: &str, value: Option<&str>| {
-            let escaped = value.map(|value| utf8_percent_encode(value, RESERVED));
-            escaped.map(|value| format!("&{name}={value}")).unwrap_or_default()
+    fn remedy(&self, status: u16, found: &Diagnosis, operation: Operation) -> Option<String> {
+        let credentials = &self.credentials.source;
+        let action = match operation {
+            Operation::Put | Operation::Create => "s3:PutObject",
+            Operation::Get => "s3:GetObject",
+            Operation::List => "s3:ListBucket",
+            Operation::Delete => "s3:DeleteObject",
         };
-        let query = format!(
-            "?list-type=2&max-keys={LIST_KEYS_MAX}{}{}",
-            parameter("prefix", Some(&within)),
-            parameter("start-after", after.as_deref())
-        );
-        let mut token = None;
-        // A page may be empty, or have only foreign keys, although more follow.
-        loop {
-            let target = query.clone() + &parameter("continuation-token", token.as_deref());
-            let call =
-                Call { response_bytes_max: PAGE_BYTES_MAX, ..Call::new(Method::GET, target) };
-            let page = Page::read(&self.send(keys, call).await?, &within, after.as_deref())?;
-            if !page.has_more || !page.keys.is_empty() {
-                let keys = page.keys.iter().map(|key| key[self.prefix.len()..].into()).collect();
-                return Ok(StoreOk::Keys { keys, has_more: page.has_more });
+        Some(match (status, found.code.as_str()) {
+            (_, "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "InvalidToken") => {
+                format!("correct the credentials from {credentials}")
             }
-            if page.token.is_none() || page.token == token {
-                return Err(Diagnosis::bad_listing("does not say where it continues"));
+            (_, "ExpiredToken") => format!("renew the credentials from {credentials}"),
+            (_, "InvalidObjectState") => {
+                "the object is archived: restore it, copy it to a storage \
+                class with immediate reads, and remove the rule that has archived it"
+                    .into()
             }
-            token = page.token;
-        }
+            (_, "PermanentRedirect" | "TemporaryRedirect" | "AuthorizationHeaderMalformed")
+            | (_, "IllegalLocationConstraintException") => {
+                "set AWS_REGION to the bucket's region".into()
+            }
+            (429, _) | (_, "KMS.ThrottlingException") => return None,
+            (_, code) if code.starts_with("KMS.") || found.cause.contains("kms:") => format!(
+                "check that the KMS key is enabled, and allow kms:GenerateDataKey and kms:Decrypt \
+                 on it for the credentials from {credentials}"
+            ),
+            (300..=399, _) => {
+                "none is followed, so check AWS_REGION, AWS_ENDPOINT_URL and any gateway".into()
+            }
+            (401 | 403, "AccessDenied" | "Unauthorized" | "Forbidden") => {
+                format!("allow {action} for the credentials from {credentials}")
+            }
+            (501, _) => {
+                "the store must support ListObjectsV2, ranges, Content-MD5 and If-None-Match".into()
+            }
+            _ => return None,
+        })
     }
-
-    async fn send(&self, keys: &AwsCredential, call: Call) -> Result<Response, Diagnosis> {
-        let mut request = HttpRequest::new(call.body);
-        let url = format!("{}{}", self.endpoint.url, call.target);
-        *request.uri_mut() = url.parse().map_err(|error| Diagnosis::unsent(&error))?;
-        *request.method_mut() = call.method;
-        *request.headers_mut() = call.headers;
-        if self.signs_requests {
-            AwsAuthorizer::new(keys, "s3", &self.endpoint.region)
-                .with_sign_payload(self.signs_bodies)
-                .with_request_payer(self.is_requester_paying)
-                .try_authorize(&mut request, call.sha256.as_ref().map(AsRef::as_ref))
-                .map_err(|error| Diagnosis::unsent(&error))?;
-        }
-        let response = self.http.send(request, call.response_bytes_max).await;
-        response.map_err(|error| Diagnosis::of_transport(&error))
-    }
-}
-
-/// The MD5 of a body, and its SHA-256 if that is to be signed.
-fn digests(body: &PutPayload, is_signed: bool) -> ([u8; 16], Option<ring::digest::Digest>) {
-    let mut md5 = Md5::new();
-    let mut sha256 = is_signed.then(|| ring::digest::Context::new(&ring::digest::SHA256));
-    for part in body {
-        md5.update(part);
-        if let Some(sha256) = &mut sha256 {
-            sha256.update(part);
-        }
-    }
-    (md5.finalize().into(), sha256.map(ring::digest::Context::finish))
-}
-
-fn ascii(text: String) -> HeaderValue {
-    text.try_into().expect("numbers and Base64 are valid in a header")
 }

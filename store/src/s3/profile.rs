@@ -1,7 +1,7 @@
 //! A section of a shared credentials file, in the forms in which people and editors save it.
 
 use super::credentials::credential;
-use super::variables::Variables;
+use crate::bucket::variables::Variables;
 use anyhow::{Context, Result, bail, ensure};
 use object_store::aws::AwsCredential;
 use std::collections::BTreeMap;

@@ -1,6 +1,8 @@
 //! The HTTP client of the store and of its credential services. It follows no redirect, repeats no
 //! request, and bounds each response.
 
+use super::address::is_local;
+use super::dialect::Service;
 use super::response::Response;
 use super::variables::Variables;
 use anyhow::{Context, Result, ensure};
@@ -15,49 +17,64 @@ use std::pin::Pin;
 use std::time::Duration;
 
 /// The most that is read of an error, or of credentials.
-pub(super) const BODY_BYTES_MAX: u64 = 256 << 10;
+pub(crate) const BODY_BYTES_MAX: u64 = 256 << 10;
 /// The most that is allocated on the word of a Content-Length.
 const RESERVED_BYTES_MAX: u64 = 64 << 20;
 /// The rest of a request is under its own timeout.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-const PROXIES: [&str; 5] = ["AWS_PROXY_URL", "HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy"];
+const PROXIES: [&str; 4] = ["HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy"];
 
 #[derive(Clone, Debug)]
-pub(super) struct Http(Client);
+pub(crate) struct Http {
+    client: Client,
+    service: &'static Service,
+}
 
 impl Http {
     /// A client for the server at `url`, through the configured proxy.
     pub fn new(url: &Url, variables: &Variables) -> Result<Http> {
         let mut builder = builder(url, variables)?;
-        if let Some(proxy) = variables.get("AWS_PROXY_URL") {
+        let [address, excludes, authority] =
+            ["PROXY_URL", "PROXY_EXCLUDES", "PROXY_CA_CERTIFICATE"]
+                .map(|name| variables.service.variable(name));
+        if let Some(proxy) = variables.get(&address) {
             // It may have a password.
-            let proxy = Proxy::all(proxy).ok().context("AWS_PROXY_URL must be http://HOST:PORT")?;
-            let excluded = variables.get("AWS_PROXY_EXCLUDES").and_then(NoProxy::from_string);
+            let proxy = Proxy::all(proxy)
+                .ok()
+                .with_context(|| format!("{address} must be http://HOST:PORT"))?;
+            let excluded = variables.get(&excludes).and_then(NoProxy::from_string);
             builder = builder.proxy(proxy.no_proxy(excluded));
-            if let Some(pem) = variables.get("AWS_PROXY_CA_CERTIFICATE") {
-                let authorities = certificates("AWS_PROXY_CA_CERTIFICATE", pem.as_bytes())?;
-                builder = builder.tls_certs_merge(authorities);
+            if let Some(pem) = variables.get(&authority) {
+                builder = builder.tls_certs_merge(certificates(&authority, pem.as_bytes())?);
             }
         }
-        Http::build(builder)
+        Http::build(builder, variables.service)
     }
 
     /// A client for a service of this machine, whose secrets no proxy may see.
     pub fn direct(url: &Url, variables: &Variables) -> Result<Http> {
-        Http::build(builder(url, variables)?.no_proxy())
+        Http::build(builder(url, variables)?.no_proxy(), variables.service)
     }
 
-    fn build(builder: ClientBuilder) -> Result<Http> {
-        let remedy = "cannot set up TLS; install the system's CAs, or name one in AWS_CA_BUNDLE";
-        builder.build().map(Http).context(remedy)
+    /// A client for a credential service, which is direct if that is local.
+    pub fn for_credentials(url: &Url, variables: &Variables) -> Result<Http> {
+        if is_local(url) { Http::direct(url, variables) } else { Http::new(url, variables) }
+    }
+
+    fn build(builder: ClientBuilder, service: &'static Service) -> Result<Http> {
+        let bundle = service.variable("CA_BUNDLE");
+        let client = builder.build().with_context(|| {
+            format!("cannot set up TLS; install the system's CAs, or name one in {bundle}")
+        })?;
+        Ok(Http { client, service })
     }
 
     /// A body is cut off just beyond `bytes_max`, or beyond [`BODY_BYTES_MAX`] if it is an error's.
     pub async fn send(&self, request: HttpRequest, bytes_max: u64) -> reqwest::Result<Response> {
         let (head, body) = request.into_parts();
-        let request = self.0.request(head.method, head.uri.to_string()).headers(head.headers);
+        let request = self.client.request(head.method, head.uri.to_string()).headers(head.headers);
         let body = body.as_bytes().cloned().map_or_else(|| Body::wrap(body), Body::from);
-        // The query of a URL may have a web identity token.
+        // The query of a URL may have a web identity token or a SAS.
         let mut response = request.body(body).send().await.map_err(reqwest::Error::without_url)?;
         let (status, headers) = (response.status(), std::mem::take(response.headers_mut()));
         let bytes_max = if status.is_success() { bytes_max } else { BODY_BYTES_MAX };
@@ -69,7 +86,7 @@ impl Http {
         {
             body.extend_from_slice(&part);
         }
-        Ok(Response { status, headers, body: Bytes::from(body) })
+        Ok(Response { service: self.service, status, headers, body: Bytes::from(body) })
     }
 }
 
@@ -78,13 +95,15 @@ fn builder(url: &Url, variables: &Variables) -> Result<ClientBuilder> {
     #[allow(deprecated)] // ring has no post-quantum algorithms
     let _ = rustls::crypto::ring::default_provider().install_default();
     let has_tls = url.scheme() == "https";
-    let trusts_anyone = variables.flag("AWS_ALLOW_INVALID_CERTIFICATES")?.unwrap_or_default();
+    let name = |suffix| variables.service.variable(suffix);
+    let (waiver, bundle) = (name("ALLOW_INVALID_CERTIFICATES"), name("CA_BUNDLE"));
+    let trusts_anyone = variables.flag(&waiver)?.unwrap_or_default();
     if trusts_anyone {
-        variables.warn(
-            "AWS_ALLOW_INVALID_CERTIFICATES",
+        let why = format!(
             "Certificates are not verified, so anyone on the network can pose as the object store, \
-             and read or drop records. Unset it, and name the store's CA in AWS_CA_BUNDLE.",
+             and read or drop records. Unset it, and name the store's CA in {bundle}."
         );
+        variables.warn(&waiver, &why);
     }
     let builder = Client::builder()
         .user_agent(concat!("sordini/", env!("CARGO_PKG_VERSION")))
@@ -99,13 +118,14 @@ fn builder(url: &Url, variables: &Variables) -> Result<ClientBuilder> {
         .no_brotli()
         .no_zstd()
         .no_deflate();
-    let skips_system = variables.flag("AWS_DISABLE_SYSTEM_CERTIFICATES")?.unwrap_or_default();
-    if let Some(file) = variables.get("AWS_CA_BUNDLE") {
-        let name = format!("AWS_CA_BUNDLE, {file},");
+    let skips_system = variables.flag(&name("DISABLE_SYSTEM_CERTIFICATES"))?.unwrap_or_default();
+    if let Some(file) = variables.get(&bundle) {
+        let name = format!("{bundle}, {file},");
         let pem = std::fs::read(file).with_context(|| format!("{name} cannot be read"))?;
         return Ok(builder.tls_certs_only(certificates(&name, &pem)?));
     }
-    let mut proxies = PROXIES.iter().filter_map(|name| variables.get(name));
+    let own = variables.get(&name("PROXY_URL"));
+    let mut proxies = PROXIES.iter().filter_map(|name| variables.get(name)).chain(own);
     let needs_any = has_tls || proxies.any(|url| url.starts_with("https://"));
     // Loading the system's CAs fails where there are none.
     Ok(if needs_any && !skips_system { builder } else { builder.tls_certs_only([]) })
@@ -133,7 +153,7 @@ impl HttpService for Http {
     {
         Box::pin(async move {
             let sent = self.send(request, BODY_BYTES_MAX).await;
-            let Response { status, headers, body } =
+            let Response { status, headers, body, .. } =
                 sent.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;
             if status.is_redirection() {
                 let why = format!("a redirect ({status}) is not followed; name the final address");

@@ -1,14 +1,15 @@
-//! The environment variables that configure S3.
+//! The environment variables that configure a bucket.
 //!
 //! Each is read by name. Other programs share them, so one that is not read is no error.
 
+use super::dialect::Service;
 use anyhow::{Result, bail};
-use object_store::aws::AmazonS3ConfigKey;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Not `Debug`, since it has secrets.
 pub(crate) struct Variables {
+    pub service: &'static Service,
     all: BTreeMap<String, String>,
     used: RefCell<BTreeSet<String>>,
     warnings: RefCell<BTreeMap<String, String>>,
@@ -17,7 +18,7 @@ pub(crate) struct Variables {
 impl Variables {
     /// The given variables, or those of the process. An empty one counts as unset, and the newline
     /// that often ends a Kubernetes secret is dropped.
-    pub fn new(given: Option<BTreeMap<String, String>>) -> Variables {
+    pub fn new(service: &'static Service, given: Option<BTreeMap<String, String>>) -> Variables {
         let mut all = given.unwrap_or_else(|| {
             std::env::vars_os()
                 .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
@@ -27,7 +28,7 @@ impl Variables {
             *value = value.trim().into();
             !value.is_empty()
         });
-        Variables { all, used: RefCell::default(), warnings: RefCell::default() }
+        Variables { service, all, used: RefCell::default(), warnings: RefCell::default() }
     }
 
     pub fn get(&self, name: &str) -> Option<&str> {
@@ -54,10 +55,10 @@ impl Variables {
         self.warnings.borrow_mut().insert(name.into(), why.into());
     }
 
-    /// Warns of the settings that other S3 clients would obey, and that nothing has read.
+    /// Warns of the settings that other clients would obey, and that nothing has read.
     pub fn warn_of_unused(&self) {
         let is_setting = |name: &str| {
-            name.starts_with("AWS_") && name.to_lowercase().parse::<AmazonS3ConfigKey>().is_ok()
+            name.starts_with(self.service.variable_prefix) && (self.service.is_setting)(name)
         };
         let used = self.used.borrow();
         for name in self.all.keys().filter(|name| is_setting(name) && !used.contains(*name)) {

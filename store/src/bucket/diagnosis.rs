@@ -2,18 +2,22 @@
 //!
 //! A response's body is not shown: S3 repeats the signed request in it, with its session token.
 
+use super::dialect::{Dialect, Operation};
 use super::response::Response;
 use super::xml::Document;
 use object_store::RetryError;
+use reqwest::StatusCode;
+use serde_json::Value;
 use sordini_core::seam::store::StoreErrorKind;
 use std::error::Error;
 
+pub(crate) const NO_TOKEN: &str = "the response has no valid token";
 const MESSAGE_CHARS_MAX: usize = 400;
 
 /// What is known of a failed request.
-pub(super) struct Diagnosis {
+pub(crate) struct Diagnosis {
     pub kind: StoreErrorKind,
-    /// S3's name of the error, if it gave one.
+    /// The store's name of the error, if it gave one.
     pub code: String,
     pub cause: String,
     problem: Problem,
@@ -26,6 +30,7 @@ enum Problem {
     Corrupted,
     /// The store lacks this feature.
     Lacks(&'static str),
+    NoCredentials,
     Local,
 }
 
@@ -33,13 +38,15 @@ impl Diagnosis {
     /// A response that is not the expected one.
     pub fn of(response: &Response) -> Diagnosis {
         let (status, document) = (response.status, response.document("Error"));
-        let code = document.as_ref().and_then(|error| code(error, "Code")).unwrap_or_default();
+        let code = document.as_ref().and_then(|error| code(error.get("Code")?)).unwrap_or_default();
         // These messages say which policy or key is at fault, and repeat nothing of the request.
         let is_shown = code == "AccessDenied" || code.starts_with("KMS.");
         let message = document.as_ref().and_then(|error| error.get("Message")).filter(|_| is_shown);
         let cause = match message {
             _ if code.is_empty() && status.is_redirection() => format!("a redirect ({status})"),
-            _ if code.is_empty() => format!("the response ({status}) is not one of S3"),
+            _ if code.is_empty() => {
+                format!("the response ({status}) is not one of {}", response.service.name)
+            }
             Some(text) => {
                 let text = text.chars().filter(|c| !c.is_control()).take(MESSAGE_CHARS_MAX);
                 format!("{code} ({status}): {}", String::from_iter(text).trim_end_matches('.'))
@@ -65,8 +72,13 @@ impl Diagnosis {
         Diagnosis::new(Problem::Local, cause).with_kind(StoreErrorKind::Refused)
     }
 
-    pub fn wrong_etag() -> Diagnosis {
-        Diagnosis::new(Problem::Corrupted, "the ETag is not the MD5 of the upload".into())
+    pub fn no_credentials(source: &str, cause: &str) -> Diagnosis {
+        let cause = format!("cannot get credentials from {source}: {cause}");
+        Diagnosis::new(Problem::NoCredentials, cause).with_kind(StoreErrorKind::Refused)
+    }
+
+    pub fn wrong_checksum(header: &str) -> Diagnosis {
+        Diagnosis::new(Problem::Corrupted, format!("the {header} is not the MD5 of the upload"))
     }
 
     pub fn wrong_range() -> Diagnosis {
@@ -74,8 +86,7 @@ impl Diagnosis {
         Diagnosis::new(Problem::Lacks("ranged reads"), cause.into())
     }
 
-    pub fn bad_listing(fault: &str) -> Diagnosis {
-        let feature = "ListObjectsV2 with sorted keys, prefix and start-after";
+    pub fn bad_listing(fault: &str, feature: &'static str) -> Diagnosis {
         Diagnosis::new(Problem::Lacks(feature), format!("the listing {fault}"))
     }
 
@@ -87,61 +98,42 @@ impl Diagnosis {
         Diagnosis { kind, ..self }
     }
 
-    pub fn is_from_s3(&self) -> bool {
-        !self.code.is_empty()
-    }
-
-    /// `action` is the permission that the request needs.
-    pub fn remedy(&self, action: &str, credentials: &str, endpoint: &str) -> Option<String> {
+    pub fn remedy(&self, dialect: &dyn Dialect, operation: Operation) -> Option<String> {
+        let (service, endpoint) = (dialect.service(), dialect.url());
+        let (name, variable) = (service.name, service.endpoint_variable);
         let corrupted =
             || format!("check the network, proxies and memory on the way to {endpoint}");
         let no_store =
-            || format!("check that {endpoint} is reachable and serves S3 (AWS_ENDPOINT_URL)");
+            || format!("check that {endpoint} is reachable and serves {name} ({variable})");
         let status = match self.problem {
             Problem::Status(status) => status,
             Problem::Unreachable if self.cause.contains("certificate") => {
+                let bundle = service.variable("CA_BUNDLE");
                 return Some(format!(
-                    "check the certificate of {endpoint}, or name its CA in AWS_CA_BUNDLE"
+                    "check the certificate of {endpoint}, or name its CA in {bundle}"
                 ));
             }
             Problem::Unreachable => return Some(no_store()),
             Problem::Corrupted => return Some(corrupted()),
             Problem::Lacks(feature) => return Some(format!("the store must support {feature}")),
+            Problem::NoCredentials => {
+                return Some("check that this source is available and knows the identity".into());
+            }
             Problem::Local => return None,
         };
+        if let Some(remedy) = dialect.remedy(status, self, operation) {
+            return Some(remedy);
+        }
         Some(match (status, self.code.as_str()) {
             (_, "NoSuchBucket") => "create the bucket, or correct its name".into(),
-            (_, "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "InvalidToken") => {
-                format!("correct the credentials from {credentials}")
-            }
-            (_, "ExpiredToken") => format!("renew the credentials from {credentials}"),
             (_, "RequestTimeTooSkewed") => "correct this machine's clock".into(),
-            (_, "BadDigest" | "InvalidDigest" | "XAmzContentSHA256Mismatch") => corrupted(),
-            (_, "InvalidObjectState") => {
-                "the object is archived: restore it, copy it to a storage \
-                class with immediate reads, and remove the rule that has archived it"
-                    .into()
+            (_, "BadDigest" | "InvalidDigest" | "XAmzContentSHA256Mismatch" | "Md5Mismatch") => {
+                corrupted()
             }
-            (_, "PermanentRedirect" | "TemporaryRedirect" | "AuthorizationHeaderMalformed")
-            | (_, "IllegalLocationConstraintException") => {
-                "set AWS_REGION to the bucket's region".into()
-            }
-            (429, _) | (_, "SlowDown" | "KMS.ThrottlingException") => {
+            (429, _) | (_, "SlowDown" | "KMS.ThrottlingException" | "ServerBusy") => {
                 "the store is throttling requests".into()
             }
-            (_, code) if code.starts_with("KMS.") || self.cause.contains("kms:") => format!(
-                "check that the KMS key is enabled, and allow kms:GenerateDataKey and kms:Decrypt \
-                 on it for the credentials from {credentials}"
-            ),
-            (300..=399, _) => {
-                "none is followed, so check AWS_REGION, AWS_ENDPOINT_URL and any gateway".into()
-            }
-            (401 | 403, "AccessDenied" | "Unauthorized" | "Forbidden") => {
-                format!("allow {action} for the credentials from {credentials}")
-            }
-            (501, _) => {
-                "the store must support ListObjectsV2, ranges, Content-MD5 and If-None-Match".into()
-            }
+            (300..=399, _) => format!("none is followed, so check {variable} and any gateway"),
             (500.., _) => format!("check the health of {endpoint}"),
             (_, "") => no_store(),
             _ => return None,
@@ -150,21 +142,33 @@ impl Diagnosis {
 }
 
 /// The innermost cause, or what a credential service has responded.
-pub(super) fn cause(error: &(dyn Error + 'static)) -> String {
+pub(crate) fn cause(error: &(dyn Error + 'static)) -> String {
     let chain = || std::iter::successors(Some(error), |error| (*error).source());
     let response = chain().find_map(|error| error.downcast_ref::<RetryError>());
-    let document = response.and_then(|failed| Document::parse(failed.body()?, "ErrorResponse"));
-    let code = document.as_ref().and_then(|error| code(error, "Error/Code"));
-    match (response.and_then(RetryError::status), code) {
-        (Some(status), Some(code)) => format!("{code} ({status})"),
-        (Some(status), None) => status.to_string(),
+    match response.and_then(|failed| Some((failed.status()?, failed.body()))) {
+        Some((status, body)) => rejection(status, body.unwrap_or_default()),
+        // The parser's message may quote a token.
+        _ if chain().any(|error| error.is::<serde_json::Error>()) => NO_TOKEN.into(),
         // The query of a URL may have a web identity token.
         _ => chain().last().unwrap_or(error).to_string().split('?').take(1).collect(),
     }
 }
 
-fn code<'a>(error: &'a Document, path: &'a str) -> Option<&'a str> {
-    let code = error.get(path)?.trim();
-    let is_name = code.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'.');
+/// The error codes in a response of STS or of an OAuth service. Its prose may quote a secret.
+pub(crate) fn rejection(status: StatusCode, body: &str) -> String {
+    let xml = Document::parse(body, "ErrorResponse");
+    let json: Value = serde_json::from_str(body).unwrap_or_default();
+    let of_oauth = json["error"].as_str().or(json["error"]["status"].as_str());
+    let name = xml.as_ref().and_then(|error| error.get("Error/Code")).or(of_oauth);
+    match (name.and_then(code), json["error_codes"][0].as_u64()) {
+        (Some(name), Some(number)) => format!("{name}, AADSTS{number} ({status})"),
+        (Some(name), None) => format!("{name} ({status})"),
+        (None, _) => status.to_string(),
+    }
+}
+
+fn code(text: &str) -> Option<&str> {
+    let code = text.trim();
+    let is_name = code.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._".contains(&byte));
     (is_name && code.len() <= 64).then_some(code)
 }

@@ -1,4 +1,4 @@
-//! S3's XML documents, as lists of elements.
+//! The stores' XML documents, as lists of elements.
 //!
 //! Text is taken as it is, since a key may begin with a space or have control characters, which
 //! S3 writes although XML forbids them.
@@ -7,14 +7,14 @@ use quick_xml::Reader;
 use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::Event;
 
-/// No document of S3 or STS is nested nearly as deeply.
+/// No document of a store or of STS is nested nearly as deeply.
 const DEPTH_MAX: usize = 16;
 /// Nor has one such names, or so many elements.
 const NAME_BYTES_MAX: usize = 64;
 const ELEMENTS_MAX: usize = 200_000;
 
 /// The path of each element below the root, as in `Contents/Key`, with its text.
-pub(super) struct Document(Vec<(String, String)>);
+pub(crate) struct Document(Vec<(String, String)>);
 
 impl Document {
     /// `None` unless it has this root, and is complete.
