@@ -6,6 +6,10 @@ mod adapter;
 #[path = "store/missing.rs"]
 mod adapter;
 #[cfg(feature = "tiered")]
+mod conformance;
+#[cfg(feature = "tiered")]
+mod gate;
+#[cfg(feature = "tiered")]
 mod probe;
 
 use crate::config::{ConfigError, Membership, Properties, Settings, StoreReport};
@@ -46,7 +50,8 @@ impl DefaultStore {
                 ensure!(
                     settings.membership == Membership::Alone,
                     "a cluster needs an object store that all nodes share: set it to \
-                     s3://BUCKET/PREFIX, or to file:///DIRECTORY on a shared file system"
+                     s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX, or to \
+                     file:///DIRECTORY on a shared file system"
                 );
                 settings.data.join(DIRECTORY)
             }

@@ -14,7 +14,7 @@ const PREFIXES: [(&str, &str); 2] = [
 ];
 
 pub const NO_EFFECT: &str = "It has no effect: tiered storage has no plugins. The store is named \
-    in remote.log.storage.url, and its credentials in AWS_* variables.";
+    in remote.log.storage.url, and its credentials in AWS_*, AZURE_* or GOOGLE_* variables.";
 
 /// Removes these keys, and returns their names. A prefix never hides a key of the broker.
 pub fn take(raw: &mut Keys) -> Vec<String> {

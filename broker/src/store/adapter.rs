@@ -1,20 +1,25 @@
 //! Connects `sordini-store` to the event loop.
 
+use super::gate::Gate;
 pub use super::probe::probe;
 use anyhow::Result;
 use sordini_core::config::remote::RemoteSettings;
+use sordini_core::limits::Limits;
 use sordini_core::seam::store::StoreOp;
 use sordini_net::{ObjectStore, StoreReply};
-use sordini_store::{Options, Store};
+use sordini_store::{Location, Options, Store};
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 pub fn open(url: &str, remote: &RemoteSettings) -> Result<Arc<dyn ObjectStore>> {
-    let store = Store::open(url, &options(remote))?;
+    let store = Arc::new(Store::open(url, &options(remote))?);
     if let Some(route) = store.route() {
         tracing::info!("the object store is at {route}");
     }
-    Ok(Arc::new(Adapter(store)))
+    let needs_test = !remote.is_read_only && !matches!(url.parse(), Ok(Location::Directory(_)));
+    let gate = needs_test.then(|| Gate::start(&store, url)).transpose()?;
+    Ok(Arc::new(Adapter { store, gate }))
 }
 
 /// Validates the URL and the variables, and returns the warnings about those.
@@ -28,15 +33,22 @@ pub fn options(remote: &RemoteSettings) -> Options {
     Options {
         is_read_only: remote.is_read_only,
         uses_instance_metadata: remote.uses_instance_metadata,
+        timeout: Duration::from_millis(Limits::default().store_timeout_ms),
         ..Options::default()
     }
 }
 
-struct Adapter(Store);
+struct Adapter {
+    store: Arc<Store>,
+    gate: Option<Gate>,
+}
 
 impl ObjectStore for Adapter {
     fn submit(&self, op: StoreOp, reply: StoreReply) {
-        self.0.submit(op, reply);
+        match &self.gate {
+            Some(gate) => gate.submit(&self.store, op, reply),
+            None => self.store.submit(op, reply),
+        }
     }
 }
 

@@ -1,31 +1,24 @@
 //! The requests with which `sordini config check` tests an object store.
 
 use super::adapter::options;
-use anyhow::{Context, Result, bail, ensure};
-use bytes::Bytes;
+use super::conformance::{self, Conditions, IGNORES_CONDITIONS, unique_name};
+use anyhow::{Context, Result, ensure};
 use sordini_core::config::remote::RemoteSettings;
-use sordini_core::limits::Limits;
 use sordini_core::metadata::remote::{OWNER_PREFIX, Owner};
-use sordini_core::seam::store::{StoreErrorKind, StoreOk, StoreRequest};
-use sordini_store::{Location, Options, Store};
-use std::hash::{BuildHasher, RandomState};
+use sordini_core::seam::store::{StoreOk, StoreRequest};
+use sordini_store::{Location, Store};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-const BODY: Bytes = Bytes::from_static(b"Written by `sordini config check`; safe to delete.\n");
 
 /// Returns what has worked, and whether the prefix is claimed.
 pub fn probe(url: &str, remote: &RemoteSettings) -> Result<String> {
-    let mut location = url.parse()?;
-    let stand_in = match &location {
-        Location::Directory(root) if !remote.is_read_only => stand_in(root),
+    let stand_in = match &url.parse() {
+        Ok(Location::Directory(root)) if !remote.is_read_only => stand_in(root),
         _ => None,
     };
-    if let Some(directory) = &stand_in {
-        location = Location::Directory(directory.clone());
-    }
-    let timeout = Duration::from_millis(Limits::default().store_timeout_ms);
-    let store = Store::at(&location, &Options { timeout, ..options(remote) });
+    let store = match &stand_in {
+        Some(directory) => Store::at(&Location::Directory(directory.clone()), &options(remote)),
+        None => Store::open(url, &options(remote)),
+    };
     let outcome = store.and_then(|store| test(&store, remote.is_read_only));
     // A check leaves nothing behind.
     _ = stand_in.map(std::fs::remove_dir);
@@ -37,10 +30,6 @@ pub fn probe(url: &str, remote: &RemoteSettings) -> Result<String> {
 fn stand_in(root: &Path) -> Option<PathBuf> {
     let outermost = root.ancestors().take_while(|path| path.symlink_metadata().is_err()).last()?;
     Some(outermost.with_file_name(format!(".sordini-{}", unique_name())))
-}
-
-fn unique_name() -> String {
-    format!("config-check-{:016x}", RandomState::new().hash_one(()))
 }
 
 fn test(store: &Store, is_read_only: bool) -> Result<String> {
@@ -55,41 +44,10 @@ fn test(store: &Store, is_read_only: bool) -> Result<String> {
     if is_read_only {
         return Ok(format!("list works (read-only). {claim}"));
     }
-    let prefix = format!("{}/", unique_name());
-    let key = format!("{prefix}object");
-    let put = store.execute(StoreRequest::Create { key: key.clone(), body: vec![BODY] });
-    let tested = put.context("cannot put").and_then(|_| test_object(store, &key));
-    let tested = tested.and_then(|()| test_listing(store, &prefix, &key));
-    // Also after a failure, which may have had an effect.
-    let deleted = store.execute(StoreRequest::Delete { key });
-    tested.and(deleted.context("cannot delete"))?;
+    let outcome = conformance::run(store, &unique_name());
+    ensure!(outcome.tested? == Conditions::Enforced, IGNORES_CONDITIONS);
+    outcome.deleted?;
     Ok(format!("list, put, get and delete work. {claim}"))
-}
-
-fn test_object(store: &Store, key: &str) -> Result<()> {
-    let get = StoreRequest::Get { key: key.into(), at: 2, len: 8 };
-    let read = store.execute(get).context("cannot get")?;
-    ensure!(read == StoreOk::Bytes(BODY.slice(2..10)), "a ranged get has returned wrong bytes");
-    match store.execute(StoreRequest::Create { key: key.into(), body: vec![BODY] }) {
-        Err(error) if error.kind == StoreErrorKind::Exists => Ok(()),
-        Err(error) => Err(error).context("cannot put conditionally"),
-        Ok(_) => bail!(
-            "the store ignores If-None-Match, so two clusters could claim one prefix; use a \
-             version with conditional writes"
-        ),
-    }
-}
-
-/// The adapter rejects a listing that ignores its prefix or `after`.
-fn test_listing(store: &Store, prefix: &str, key: &str) -> Result<()> {
-    let list = |after| store.execute(StoreRequest::List { prefix: prefix.into(), after });
-    let listed = list(None).context("cannot list")?;
-    ensure!(
-        matches!(&listed, StoreOk::Keys { keys, .. } if *keys == [key]),
-        "a listing lacks the object that was just put; use a store with consistent listings, and \
-         no cache in front of it"
-    );
-    list(Some(key.into())).map(drop).context("cannot continue a listing")
 }
 
 #[cfg(test)]
