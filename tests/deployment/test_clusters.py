@@ -197,6 +197,20 @@ class Clusters(unittest.TestCase):
         self.assertEqual(release.env(0)["KAFKA_REMOTE_LOG_STORAGE_SYSTEM_ENABLE"], "true")
         self.install(release)
 
+    def test_chart_names_the_variables_of_azure_and_google(self) -> None:
+        endpoint = "http://127.0.0.1:0"
+        for scheme, vendor, account in [("az", "AZURE", "logs"), ("gs", "GOOGLE", "")]:
+            store = {"url": f"{scheme}://bucket", "endpoint": endpoint, "account": account}
+            store["caSecret"] = "authority"
+            release = Release({"tieredStorage": store, "serviceAccountName": "broker"})
+            env, labels = release.env(0), release.template["metadata"]["labels"]
+            self.assertEqual(env["KAFKA_REMOTE_LOG_STORAGE_URL"], store["url"])
+            self.assertEqual(env[f"{vendor}_STORAGE_ENDPOINT"], endpoint)
+            self.assertEqual(env[f"{vendor}_ALLOW_HTTP"], "true")
+            self.assertIn(f"{vendor}_CA_BUNDLE", env)
+            self.assertEqual(env.get("AZURE_STORAGE_ACCOUNT", ""), account)
+            self.assertEqual("azure.workload.identity/use" in labels, scheme == "az")
+
     def test_chart_selects_its_own_pods(self) -> None:
         release = Release({"antiAffinity": "preferred", "allowedClients": [{"podSelector": {}}]})
         [budget], [policy] = release.all("PodDisruptionBudget"), release.all("NetworkPolicy")
@@ -218,6 +232,8 @@ class Clusters(unittest.TestCase):
             ({"image": {"repository": "sordini", "digest": "latest"}}, "expected sha256:"),
             ({"config": {"log.retention.ms": 2**53 + 1}}, "log.retention.ms: quote it"),
             ({"tieredStorage": {"region": "eu-west-1"}}, "tieredStorage.url: expected"),
+            ({"tieredStorage": {"url": "az://bucket", "region": "west"}}, "only s3://"),
+            ({"tieredStorage": {"url": "gs://bucket", "account": "logs"}}, "only az://"),
             ({"founders": 1}, "no node can join"),
             ({"antiAffinity": "none"}, "expected required or preferred"),
         ]:

@@ -52,12 +52,17 @@ storage:
   className: ""
 
 tieredStorage:
-  # Such as s3://BUCKET/PREFIX. It enables tiered storage; see docs/object-store.md.
+  # s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX. It enables tiered storage;
+  # see docs/object-store.md.
   url: ""
+  # Only for S3.
   region: ""
-  # Of an S3-compatible store. With http://, records travel unencrypted.
+  # Only for Azure: the storage account.
+  account: ""
+  # Of a compatible or private server. With http://, records travel unencrypted.
   endpoint: ""
-  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. A role needs none.
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AZURE_STORAGE_KEY,
+  # AZURE_STORAGE_SAS_TOKEN or GOOGLE_SERVICE_ACCOUNT_KEY. A role or workload identity needs none.
   credentialsSecret: ""
   # A Secret with the ca.crt of the endpoint, if no public CA has signed its certificate.
   caSecret: ""

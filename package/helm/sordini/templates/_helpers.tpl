@@ -96,8 +96,12 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 {{- $store := .Values.tieredStorage | default dict -}}
 {{- if compact (values $store) -}}
-  {{- if not (hasPrefix "s3://" (toString $store.url)) -}}
-    {{- fail "tieredStorage.url: expected s3://BUCKET/PREFIX" -}}
+  {{- if not (regexMatch "^(s3|az|gs)://" (toString $store.url)) -}}
+    {{- fail "tieredStorage.url: expected s3://BUCKET/PREFIX, or the same with az:// or gs://" -}}
+  {{- else if and $store.region (not (hasPrefix "s3://" $store.url)) -}}
+    {{- fail "tieredStorage.region: only s3:// has one" -}}
+  {{- else if and $store.account (not (hasPrefix "az://" $store.url)) -}}
+    {{- fail "tieredStorage.account: only az:// has one" -}}
   {{- end -}}
   {{- $_ := set $own "remote.log.storage.system.enable" "true" -}}
   {{- $_ := set $own "remote.log.storage.url" $store.url -}}

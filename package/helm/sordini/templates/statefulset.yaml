@@ -2,6 +2,7 @@
 {{- $clientSecret := include "sordini.clientSecret" . }}
 {{- /* With --reuse-values, a release from an older chart lacks it. */}}
 {{- $store := .Values.tieredStorage | default dict }}
+{{- $vendor := get (dict "s3" "AWS" "az" "AZURE" "gs" "GOOGLE") (trunc 2 (toString $store.url)) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -18,6 +19,10 @@ spec:
   template:
     metadata:
       labels: {{- include "sordini.labels" . | nindent 8 }}
+        {{- if and (eq $vendor "AZURE") .Values.serviceAccountName }}
+        # AKS gives a workload identity only to pods with this label.
+        azure.workload.identity/use: "true"
+        {{- end }}
       annotations: {{- toYaml .Values.podAnnotations | nindent 8 }}
     spec:
       # The hook's wait, one more attempt, and the broker's own 30 s.
@@ -104,12 +109,16 @@ spec:
             {{- with $store.region }}
             - {name: AWS_REGION, value: {{ . | quote }}}
             {{- end }}
+            {{- with $store.account }}
+            - {name: AZURE_STORAGE_ACCOUNT, value: {{ . | quote }}}
+            {{- end }}
             {{- with $store.endpoint }}
-            - {name: AWS_ENDPOINT_URL, value: {{ . | quote }}}
-            - {name: AWS_ALLOW_HTTP, value: {{ hasPrefix "http://" . | quote }}}
+            - name: {{ $vendor }}_{{ eq $vendor "AWS" | ternary "ENDPOINT_URL" "STORAGE_ENDPOINT" }}
+              value: {{ . | quote }}
+            - {name: {{ $vendor }}_ALLOW_HTTP, value: {{ hasPrefix "http://" . | quote }}}
             {{- end }}
             {{- if $store.caSecret }}
-            - {name: AWS_CA_BUNDLE, value: /etc/sordini/store/ca.crt}
+            - {name: {{ $vendor }}_CA_BUNDLE, value: /etc/sordini/store/ca.crt}
             {{- end }}
             {{- include "sordini.config" . | trim | nindent 12 }}
           {{- with compact (list .Values.configSecret $store.credentialsSecret) }}
