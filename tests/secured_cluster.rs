@@ -2,13 +2,14 @@
 
 use crate::broker::Broker;
 use crate::certificates::{AUTHORIZER, make_certificates, path, write_config};
-use crate::cluster::PROGRAM;
 use crate::nodes::{Layout, together};
 use crate::process::DEADLINE;
 use crate::shell::{scratch, sordini, text};
 use sordini_client::{ClientConfig, Cluster, Security};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_sordini");
 
 /// The cluster; its nodes are killed when it is dropped.
 pub struct SecuredCluster {
@@ -18,6 +19,8 @@ pub struct SecuredCluster {
     pub program: PathBuf,
     /// Whether nodes start with the administrator's login, which their HTTP services need.
     pub has_login: bool,
+    /// Replaces the environment of the nodes.
+    variables: Option<Vec<(String, String)>>,
     common: Vec<String>,
     client_config: String,
     dir: tempfile::TempDir,
@@ -34,6 +37,25 @@ impl SecuredCluster {
         program: PathBuf,
         more: impl Fn(&Path, usize) -> Vec<String> + Sync,
     ) -> SecuredCluster {
+        let mut cluster = SecuredCluster::prepare(program);
+        cluster.start_all(more);
+        cluster
+    }
+
+    /// The same with only these environment variables.
+    #[allow(dead_code)] // only tests/interop has stores that need them
+    pub fn found_in(
+        variables: &[(&str, &str)],
+        more: impl Fn(&Path, usize) -> Vec<String> + Sync,
+    ) -> SecuredCluster {
+        let mut cluster = SecuredCluster::prepare(PROGRAM.into());
+        cluster.variables =
+            Some(variables.iter().map(|&(name, to)| (name.into(), to.into())).collect());
+        cluster.start_all(more);
+        cluster
+    }
+
+    fn prepare(program: PathBuf) -> SecuredCluster {
         let dir = scratch();
         make_certificates(dir.path());
         let config = write_config(dir.path(), "server.properties", 2);
@@ -45,10 +67,8 @@ impl SecuredCluster {
         }
         let client_config = write_config(dir.path(), "client.properties", 3);
         let (nodes, layout) = ([None, None, None], Layout::new(3));
-        let mut cluster =
-            SecuredCluster { nodes, layout, program, has_login: false, common, client_config, dir };
-        cluster.start_all(more);
-        cluster
+        let (has_login, variables) = (false, None);
+        SecuredCluster { nodes, layout, program, has_login, variables, common, client_config, dir }
     }
 
     /// Starts all nodes together.
@@ -65,6 +85,9 @@ impl SecuredCluster {
         let args = Vec::from_iter(self.common.iter().chain(more).map(String::as_str));
         let data = self.dir().join(id.to_string());
         let mut command = Command::new(&self.program);
+        if let Some(variables) = &self.variables {
+            command.env_clear().envs(variables.iter().cloned());
+        }
         command.envs(self.has_login.then_some(("SORDINI_COMMAND_CONFIG", &self.client_config)));
         self.layout.start_by(command, id, &data, &args)
     }
@@ -111,6 +134,15 @@ impl SecuredCluster {
         let broker = self.layout.listen(id).parse().expect("an address");
         let config = ClientConfig { security, timeout: DEADLINE, ..Default::default() };
         Cluster::connect(&broker, config).expect("it connects")
+    }
+
+    /// A command of the administrator that is yet to be started.
+    #[allow(dead_code)] // only tests/interop runs one in the background
+    pub fn command(&self, id: usize, words: &str) -> Command {
+        let mut command = Command::new(PROGRAM);
+        command.args(words.split(' ')).args(["--broker", &self.layout.listen(id)]);
+        command.args(["--command-config", &self.client_config]);
+        command
     }
 
     /// Runs a command as the administrator, with one node as the bootstrap server.

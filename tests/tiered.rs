@@ -1,5 +1,6 @@
 //! Tiered storage on a directory. `tests/interop/tiered.rs` has a real S3 server.
 
+mod clouds;
 mod custody;
 mod directory;
 mod plugins;

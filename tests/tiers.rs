@@ -19,8 +19,14 @@ pub const DESCRIBE: &str = "topic describe history --json";
 pub const FIRST_MS: u64 = 1_700_000_000_000;
 
 /// For a store in the test's process: a proxy that is never used replaces those of the environment.
-pub const NO_PROXY: [(&str, &str); 2] =
-    [("AWS_PROXY_URL", "http://127.0.0.1:0"), ("AWS_PROXY_EXCLUDES", "127.0.0.1")];
+pub const NO_PROXY: [(&str, &str); 6] = [
+    ("AWS_PROXY_URL", "http://127.0.0.1:0"),
+    ("AWS_PROXY_EXCLUDES", "127.0.0.1"),
+    ("AZURE_PROXY_URL", "http://127.0.0.1:0"),
+    ("AZURE_PROXY_EXCLUDES", "127.0.0.1"),
+    ("GOOGLE_PROXY_URL", "http://127.0.0.1:0"),
+    ("GOOGLE_PROXY_EXCLUDES", "127.0.0.1"),
+];
 
 /// The options of a broker; with an empty URL, for its default store.
 pub fn options(url: &str) -> Vec<String> {

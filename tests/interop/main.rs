@@ -7,6 +7,7 @@
 
 #![allow(dead_code)] // the helpers are shared with tests/main.rs, which uses more of them
 
+mod azure;
 mod backup;
 mod clients;
 mod console;
@@ -42,6 +43,8 @@ mod ports;
 mod process;
 #[path = "../recordings.rs"]
 mod recordings;
+#[path = "../secured_cluster.rs"]
+mod secured_cluster;
 #[path = "../shell.rs"]
 mod shell;
 #[path = "../tester.rs"]

@@ -12,25 +12,29 @@ use sordini_core::seam::store::{StoreErrorKind, StoreOk, StoreRequest};
 use sordini_store::{Options, Store};
 use std::process::{Child, Command};
 
-const URL: &str = "s3://bucket/some/prefix";
+pub const URL: &str = "s3://bucket/some/prefix";
 
 /// A running server; killed when it is dropped.
-struct SeaweedFs {
+pub struct Server {
     child: Child,
     exports: String,
     dir: tempfile::TempDir,
 }
 
-impl SeaweedFs {
-    fn start() -> SeaweedFs {
-        let (dir, ports) = (scratch(), [(); 8].map(|()| reserve().port().to_string()));
-        let mut script = Command::new(root().join("tests/clients/seaweedfs.sh"));
-        let mut child = spawn(script.arg("run").arg(dir.path()).args(ports));
-        let exports = line_with(&mut child, "export ").expect("SeaweedFS starts");
-        SeaweedFs { child, exports, dir }
+impl Server {
+    pub fn seaweedfs() -> Server {
+        Server::start("seaweedfs.sh", 8)
     }
 
-    fn variables(&self) -> Vec<(&str, &str)> {
+    pub fn start(script: &str, ports: usize) -> Server {
+        let (dir, ports) = (scratch(), (0..ports).map(|_| reserve().port().to_string()));
+        let mut script = Command::new(root().join("tests/clients").join(script));
+        let mut child = spawn(script.arg("run").arg(dir.path()).args(ports));
+        let exports = line_with(&mut child, "export ").expect("the server starts");
+        Server { child, exports, dir }
+    }
+
+    pub fn variables(&self) -> Vec<(&str, &str)> {
         self.exports.split(' ').filter_map(|word| word.split_once('=')).collect()
     }
 
@@ -38,7 +42,7 @@ impl SeaweedFs {
         self.store_at(URL)
     }
 
-    fn store_at(&self, url: &str) -> Store {
+    pub fn store_at(&self, url: &str) -> Store {
         let variables =
             self.variables().into_iter().chain(NO_PROXY).map(|(name, to)| (name.into(), to.into()));
         let options = Options { variables: Some(variables.collect()), ..Options::default() };
@@ -46,7 +50,7 @@ impl SeaweedFs {
     }
 }
 
-impl Drop for SeaweedFs {
+impl Drop for Server {
     fn drop(&mut self) {
         _ = self.child.kill();
         _ = self.child.wait();
@@ -55,14 +59,14 @@ impl Drop for SeaweedFs {
 
 #[test]
 fn seaweedfs_keeps_the_contract() {
-    let server = SeaweedFs::start();
+    let server = Server::seaweedfs();
     let store = server.store();
     sordini_sim::store::contract::run(&mut |request| store.execute(request));
 }
 
 #[test]
 fn seaweedfs_tells_empty_objects_from_missing_ones_and_from_a_missing_bucket() {
-    let server = SeaweedFs::start();
+    let server = Server::seaweedfs();
     let (store, missing) = (server.store(), server.store_at("s3://missing/prefix"));
     let get = |key: &str, at| StoreRequest::Get { key: key.into(), at, len: 9 };
     let list = |after: Option<&str>| StoreRequest::List {
@@ -89,7 +93,7 @@ fn seaweedfs_tells_empty_objects_from_missing_ones_and_from_a_missing_bucket() {
 
 #[test]
 fn history_moves_to_s3_and_config_check_names_each_mistake() {
-    let (server, data, options) = (SeaweedFs::start(), scratch(), options(URL));
+    let (server, data, options) = (Server::seaweedfs(), scratch(), options(URL));
     let options: Vec<&str> = options.iter().map(String::as_str).collect();
     let start = || {
         let (program, listen) = (program(&server.variables()), reserve().to_string());

@@ -10,10 +10,10 @@ use sordini_core::seam::store::{StoreErrorKind, StoreOp, StoreRequest};
 use sordini_store::{Options, Store};
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, channel};
 
-const SECRET: &str = "xyzzy";
+pub(super) const SECRET: &str = "xyzzy";
 const KEYS: [(&str, &str); 3] = [
     ("AWS_ACCESS_KEY_ID", "id\n"),
     ("AWS_SECRET_ACCESS_KEY", SECRET),
@@ -22,39 +22,49 @@ const KEYS: [(&str, &str); 3] = [
 const ROLE: &str = r#"{"AccessKeyId": "role", "SecretAccessKey": "s", "Token": "t",
                        "Expiration": "2999-01-01T00:00:00Z"}"#;
 
-fn listen() -> (TcpListener, String) {
+pub(super) fn listen() -> (TcpListener, String) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let endpoint = format!("http://{}", listener.local_addr().expect("an address"));
     (listener, endpoint)
 }
 
-/// Sends these responses in turn. Returns its endpoint, and the head of each request.
-fn serve(responses: &[(u16, &str)]) -> (String, Receiver<String>) {
+/// Sends these responses in turn. Returns its endpoint, and each request.
+pub(super) fn serve(responses: &[(u16, &str)]) -> (String, Receiver<String>) {
     serve_with_headers(&Vec::from_iter(responses.iter().map(|(status, body)| (*status, "", *body))))
 }
 
 /// The same, with a header on each line of the second part.
-fn serve_with_headers(responses: &[(u16, &str, &str)]) -> (String, Receiver<String>) {
+pub(super) fn serve_with_headers(responses: &[(u16, &str, &str)]) -> (String, Receiver<String>) {
     let ((listener, endpoint), (sender, heads)) = (listen(), channel());
-    let format = |(status, headers, body): &(u16, &str, &str)| {
-        let (mut head, length) = (format!("HTTP/1.1 {status} -\r\n"), body.len());
-        head.extend(headers.lines().flat_map(|line| [line, "\r\n"]));
-        format!("{head}Connection: close\r\nContent-Length: {length}\r\n\r\n{body}")
-    };
-    let responses: Vec<String> = responses.iter().map(format).collect();
+    let responses = Vec::from_iter(
+        responses.iter().map(|(status, headers, body)| response(*status, headers, body.as_bytes())),
+    );
     std::thread::spawn(move || {
         for (response, mut stream) in responses.iter().zip(listener.incoming().flatten()) {
-            let mut reader = BufReader::new(&stream);
-            let lines = reader.by_ref().lines().map_while(Result::ok);
-            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
-            // A close with an unread body would reset the connection.
-            let length = head.iter().find_map(|l| l.strip_prefix("content-length: ")?.parse().ok());
-            _ = reader.read_exact(&mut vec![0; length.unwrap_or(0)]);
-            _ = sender.send(head.join("\n"));
-            _ = stream.write_all(response.as_bytes());
+            let (head, body) = receive(&stream).unwrap_or_default();
+            _ = sender.send(format!("{head}\n{}", String::from_utf8_lossy(&body)));
+            _ = stream.write_all(response);
         }
     });
     (endpoint, heads)
+}
+
+/// The head and the body of a request, unless the body is cut off.
+pub(super) fn receive(stream: &TcpStream) -> Option<(String, Vec<u8>)> {
+    let mut reader = BufReader::new(stream);
+    let lines = reader.by_ref().lines().map_while(Result::ok);
+    let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
+    let length = head.iter().find_map(|l| l.strip_prefix("content-length: ")?.parse().ok());
+    let mut body = vec![0; length.unwrap_or(0)];
+    reader.read_exact(&mut body).ok()?;
+    Some((head.join("\n"), body))
+}
+
+pub(super) fn response(status: u16, headers: &str, body: &[u8]) -> Vec<u8> {
+    let (mut head, length) = (format!("HTTP/1.1 {status} -\r\n"), body.len());
+    head.extend(headers.lines().flat_map(|line| [line, "\r\n"]));
+    head += &format!("Connection: close\r\nContent-Length: {length}\r\n\r\n");
+    [head.as_bytes(), body].concat()
 }
 
 /// Every service that the client may ask is at `endpoint`.
@@ -108,11 +118,13 @@ fn missing_or_incomplete_settings_fail_at_once_with_the_remedy() {
         (("AWS_SHARED_CREDENTIALS_FILE", "/dev/null"), "has no [default]"),
         (("AWS_ALLOW_HTTP", "false"), "set AWS_ALLOW_HTTP=true"),
         (("AWS_ENDPOINT_URL", &with_password), "without credentials"),
-        (("AWS_CA_BUNDLE", "/dev/null"), "PEM"),
     ] {
         let said = format!("{:#}", open(&endpoint, &[variable], false).err().expect(remedy));
         assert!(said.contains(remedy) && !said.contains(SECRET), "{said}");
     }
+    let bundle = [&KEYS[..], &[("AWS_CA_BUNDLE", "/dev/null")]].concat();
+    let said = format!("{:#}", open(&endpoint, &bundle, false).err().expect("no certificates"));
+    assert!(said.contains("PEM") && !said.contains(SECRET), "{said}");
 }
 
 #[test]
