@@ -32,7 +32,7 @@ pub struct TestArgs {
     #[arg(long, value_name = "COUNT")]
     nodes: Option<u16>,
     /// Start the first broker from the newest recovery point in this object store, which is only
-    /// read: s3://BUCKET/PREFIX or file:///DIRECTORY
+    /// read: s3://BUCKET/PREFIX, az://CONTAINER/PREFIX, gs://BUCKET/PREFIX or file:///DIRECTORY
     #[arg(long, value_name = "URL")]
     from: Option<String>,
     /// Address of the HTTP API that creates brokers and injects faults

@@ -20,7 +20,7 @@ type Place = (String, u32);
 #[derive(Args, Debug)]
 pub struct RestoreArgs {
     /// A backup, the data directory of a stopped broker, those of a cluster's surviving nodes, or
-    /// the URL of a cluster's object store (s3://BUCKET/PREFIX, file:///DIRECTORY)
+    /// the URL of a cluster's object store (s3://BUCKET/PREFIX, az://..., gs://..., file:///DIRECTORY)
     #[arg(required = true, value_name = "DIR")]
     dirs: Vec<PathBuf>,
     /// The new data directory

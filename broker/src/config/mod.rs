@@ -117,7 +117,7 @@ pub struct StoreReport {
 }
 
 /// Like [`check`]. If the configuration is valid and enables tiered storage, it also lists the
-/// object store and, unless that is read-only, puts, gets and deletes an object.
+/// object store and, unless that is read-only, puts, gets and deletes small objects.
 pub fn check_with_store(
     file: &Path,
     overrides: &Overrides,
