@@ -63,3 +63,30 @@ fn twenty_seeds_of_the_swarm_hold() {
 fn a_seed_gives_the_same_events_in_two_processes() {
     passes("sim check-determinism --seeds 2000..2002");
 }
+
+#[test]
+fn costs_are_compared_with_a_baseline_seed_by_seed() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = |name| dir.path().join(name).display().to_string();
+    let (scenario, file) = (path("idle.toml"), path("baseline.json"));
+    let idle = "title = 'idle'\nspan = '1s'\nseeds = 11\n[storage]\nsize = 'tiny'";
+    std::fs::write(&scenario, idle).expect("written");
+    let expect = |scenario: &str, option: &str, code: i32, words: &str| {
+        let out = sordini(["sim", "cost", scenario, option, &file], "");
+        let said = format!("{}{}", text(&out.stdout), text(&out.stderr));
+        assert!(out.status.code() == Some(code) && said.contains(words), "{said}");
+    };
+    expect(&scenario, "--against", 2, "write one with --save");
+    expect(&scenario, "--save", 0, "saved 11 runs");
+    expect(&scenario, "--against", 0, "11 runs compared, 0 skipped");
+    expect("swarm", "--against", 2, "no seed has the same scenario");
+
+    let saved = std::fs::read(&file).expect("saved");
+    let mut baseline: serde_json::Value = serde_json::from_slice(&saved).expect("JSON");
+    for run in baseline["runs"].as_array_mut().expect("runs") {
+        run["costs"]["Turns"] = 1.into();
+    }
+    baseline["runs"][0]["scenario"] = "another".into();
+    std::fs::write(&file, baseline.to_string()).expect("written");
+    expect(&scenario, "--against", 1, "1 skipped for a changed scenario\nFAILED more turns;");
+}

@@ -2,10 +2,12 @@
 //!
 //! The world counts at its own devices (`world/costs.rs`), so no figure depends on a clock, and two
 //! commits can be compared on the same seeds. A bound is a sum of terms, each for one legitimate
-//! cause of work. It is meant to catch a runaway; `sim swarm --cost` shows a smaller regression.
+//! cause of work. It is meant to catch a runaway; `sim cost --against` finds a smaller regression.
 
+mod baseline;
 mod bounds;
 
+pub use baseline::{COMPARED, Change};
 pub use bounds::{BOUNDS, Bound, Measure, Rule};
 
 use std::ops::{Index, IndexMut};

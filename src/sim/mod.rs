@@ -3,6 +3,7 @@
 //! What a run is lies in the `sim` crate; here are files, threads, real time and exit codes: 0, all held; 1, a check
 //! failed, and the exact command that repeats it is printed; 2, something could not be read.
 
+mod baseline;
 mod cost;
 mod determinism;
 mod evidence;
@@ -59,6 +60,9 @@ pub enum SimCommand {
     /// Run each seed in two processes and compare all events
     #[command(after_help = DETERMINISM_EXAMPLES)]
     CheckDeterminism(DeterminismArgs),
+    /// Compare the costs of two builds, seed by seed
+    #[command(after_help = baseline::EXAMPLES)]
+    Cost(baseline::CostArgs),
     /// Run all scenarios, a swarm of new seeds, and a determinism check
     #[command(after_help = NIGHTLY_EXAMPLES)]
     Nightly(NightlyArgs),
@@ -339,6 +343,7 @@ fn verdict(command: &SimCommand) -> Result<Verdict> {
         SimCommand::Requests(args) => requests::run(args),
         SimCommand::List(args) => list::run(args),
         SimCommand::CheckDeterminism(args) => determinism::run(args),
+        SimCommand::Cost(args) => baseline::run(args),
         SimCommand::Nightly(args) => nightly::run(args),
         #[cfg(feature = "mutants")]
         SimCommand::Mutants(args) => mutants::run(args),
@@ -435,7 +440,7 @@ const SWARM_EXAMPLES: &str = "\
 Examples:
   sordini sim swarm --time 60s --jobs 2
   sordini sim swarm --seeds 0..10000 --marks
-  sordini sim swarm --seeds 0..200 --cost                  figures to compare two commits by";
+  sordini sim swarm --seeds 0..200 --cost                  costs, and how near their bounds";
 const REPLAY_EXAMPLES: &str = "\
 Examples:
   sordini sim replay swarm --seed 7 --log                  print every event

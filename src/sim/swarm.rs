@@ -5,7 +5,7 @@ use super::{INTERRUPTED, SWARM, Seeds, SwarmArgs, Verdict, repeat};
 use crate::interrupt;
 use crate::output::{Progress, print};
 use anyhow::{Result, bail};
-use sordini_sim::run::{Outcome, Watch, run as run_one, words};
+use sordini_sim::run::{Outcome, Report, Watch, run as run_one, words};
 use sordini_sim::scenario::{FIRST_CLUSTER, Scenario, draw};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::Path;
@@ -82,9 +82,18 @@ impl Workers<'_> {
         scenario: &(dyn Fn(u64) -> Arc<Scenario> + Sync),
         summary: &mut Summary,
     ) -> Result<bool> {
+        self.report_each(scenario, &mut |_, report| summary.add(report))
+    }
+
+    /// The same, with each seed's report for `hear`.
+    pub fn report_each(
+        &self,
+        scenario: &(dyn Fn(u64) -> Arc<Scenario> + Sync),
+        hear: &mut dyn FnMut(u64, &Report),
+    ) -> Result<bool> {
         let mut failed = false;
         self.each(scenario, &mut |seed, outcome| {
-            summary.add(&outcome.report);
+            hear(seed, &outcome.report);
             if let Some(failure) = outcome.failure {
                 failed = true;
                 let (at, again) = (failure.at / 1_000_000, repeat(self.file, seed, self.image));
