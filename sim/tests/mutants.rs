@@ -1,6 +1,7 @@
 //! Every mutant is killed by the scenario that was written for it, which holds without it.
 
 use sordini_mutant::{MUTANTS, NONDETERMINISM, activate};
+use sordini_sim::cost::{COMPARED, Change};
 use sordini_sim::run::{Watch, run};
 use sordini_sim::scenario::Scenario;
 use sordini_sim::world::World;
@@ -15,6 +16,17 @@ fn failures(scenario: &Arc<Scenario>) -> impl Iterator<Item = &'static str> {
 
 fn failing(scenario: &Arc<Scenario>) -> Option<&'static str> {
     failures(scenario).next()
+}
+
+/// Whether a mutant raises a cost of its scenario, as `sim cost --against` judges it.
+fn raises_a_cost(id: &str, scenario: &Arc<Scenario>) -> bool {
+    let totals = |mutant, seed| {
+        assert!(activate(mutant));
+        run(scenario, seed, Watch::default()).report.costs.totals
+    };
+    let pair = |seed| (totals(None, seed), totals(Some(id), seed));
+    let pairs: Vec<_> = scenario.all_seeds().map(pair).collect();
+    COMPARED.iter().any(|count| Change::of(*count, &pairs).has_risen())
 }
 
 /// Those that stand for a check: each must be seen to fail. What no script comes to fails in `sim/src/check/tests.rs`.
@@ -39,6 +51,8 @@ const BY_CHECK: &[(&str, &str)] = &[
     ("Q11", "costs_bounded"),
     ("S01", "acked_durability"),
     ("S07", "nothing_faulty"),
+    ("X01", "reclaimed"),
+    ("X02", "advances"),
 ];
 
 /// Nothing goes wrong.
@@ -118,7 +132,10 @@ fn every_mutant_is_killed_by_its_own_scenario() {
         assert!(activate(Some(mutant.id)));
         // In some seeds another check notices the bug first.
         let meant = BY_CHECK.iter().find(|(id, _)| *id == mutant.id).map(|(_, check)| *check);
-        let killed = failures(&scenario).find(|check| meant.is_none_or(|meant| meant == *check));
+        let killed = match mutant.is_only_costly() {
+            true => raises_a_cost(mutant.id, &scenario).then_some("a higher cost"),
+            false => failures(&scenario).find(|check| meant.is_none_or(|meant| meant == *check)),
+        };
         println!("{}: {killed:?}, {clean:?} without it", mutant.id);
         if clean.is_some() || killed.is_none() {
             wrong.push((mutant.id, killed, clean));

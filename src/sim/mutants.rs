@@ -45,7 +45,9 @@ pub fn run(args: &MutantsArgs) -> Result<Verdict> {
         ensure!(names.contains(&id.as_str()), "expected one of {}, got {id}", names.join(", "));
     }
     let wanted = |m: &&Mutant| {
-        m.id != NONDETERMINISM && (args.ids.is_empty() || args.ids.iter().any(|id| id == m.id))
+        m.id != NONDETERMINISM
+            && !m.is_only_costly()
+            && (args.ids.is_empty() || args.ids.iter().any(|id| id == m.id))
     };
     let mut rows = Vec::new();
     for mutant in MUTANTS.iter().filter(wanted) {

@@ -1045,4 +1045,36 @@ pub const MUTANTS: &[Mutant] = &[
         change: "a copy follows the source's log start only after a fetch with records",
         known_from: "redpanda#30996",
     },
+    Mutant {
+        id: "X01",
+        change: "a leader keeps only each follower's first clean point, so tombstones stay",
+        known_from: "any cache that only a restart refreshes",
+    },
+    Mutant {
+        id: "X02",
+        change: "a fetch session does not rotate its partitions, so the later ones starve",
+        known_from: "KIP-227",
+    },
+    Mutant {
+        id: "X03",
+        change: "a slow follower is sent its records again after every heartbeat",
+        known_from: "any retry without a backoff",
+    },
+    Mutant {
+        id: "X04",
+        change: "require_stable ignores the pending offsets that a coordinator has loaded",
+        known_from: "KIP-447",
+    },
+    Mutant {
+        id: "X05",
+        change: "relieving a full disk puts two replicas in one rack",
+        known_from: "any goal that ignores a higher one",
+    },
 ];
+
+impl Mutant {
+    /// Whether it only raises a cost: no check fails, but `sim cost --against` finds it.
+    pub fn is_only_costly(&self) -> bool {
+        self.id == "X03"
+    }
+}

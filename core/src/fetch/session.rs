@@ -12,6 +12,7 @@ use crate::auth::Principal;
 use crate::base::RequestId;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono, Offset};
+use sordini_mutant::mutant;
 use std::net::IpAddr;
 
 /// A session is safe for as long after its beginning, and after each use from all that are not larger, ms (Kafka's
@@ -198,7 +199,7 @@ impl FetchSessions {
             // An earlier request has overtaken the last one.
             self.abandoned.extend(session.last.as_ref().map(|(request, _)| *request));
         }
-        if has_data {
+        if mutant!(X02, has_data, false) {
             session.partitions.move_to_end(target, &mut self.idle);
         }
         news || full

@@ -168,6 +168,11 @@ impl Groups {
     pub fn replay_later(&mut self, producer_id: i64, key: Option<Bytes>, value: Option<Bytes>) {
         if let Some((group, change)) = key.and_then(|key| Change::read(key, value)) {
             self.pending.add(producer_id, group, change);
+            mutant!(
+                X04,
+                (),
+                self.pending.all.values_mut().flatten().for_each(|w| w.is_deleted = true)
+            );
         }
     }
 

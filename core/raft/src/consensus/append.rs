@@ -20,7 +20,7 @@ impl Follower {
             // The answer to a reminder may have overtaken the records. Who is slow would only
             // become slower if it got them again too soon.
             Ordering::Equal => {
-                let is_lost = self.since >= self.patience;
+                let is_lost = mutant!(X03, self.since >= self.patience, true);
                 self.patience = (self.patience << u16::from(is_lost)).min(PATIENCE_MAX);
                 is_lost
             }

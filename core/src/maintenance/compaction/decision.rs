@@ -122,6 +122,7 @@ impl Maintenance {
     ) {
         if replicas.partitions.contains_key(&log)
             && replicas.partitions.other_replicas(log).contains(&from)
+            && mutant!(X01, true, self.reported_by(log, from) == CleanPoint::default())
         {
             self.compactor.logs.entry(log).or_default().reported.insert(from, point);
         }

@@ -4,6 +4,7 @@ use super::levelling::Dimension;
 use super::{Cause, Planner, RANKS, State, magnitude};
 use crate::base::balance::{Goal, Obstacle, Reason};
 use sordini_btree::BTreeMap;
+use sordini_mutant::mutant;
 
 /// A copy is cancelled so many points above the limit at which it could begin, so that it is not
 /// planned again at once.
@@ -248,7 +249,7 @@ impl Planner {
         let keeps_racks =
             |planner: &Planner, to| planner.layout.neighbours(&replicas, from, to) <= now;
         let allows = |planner: &Planner, to: usize| {
-            keeps_racks(planner, to)
+            mutant!(X05, keeps_racks(planner, to), true)
                 && !planner.shedding.nodes.contains_key(&to)
                 && planner.layout.fill(to, need) + SHED_MARGIN <= fill
         };
