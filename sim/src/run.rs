@@ -140,8 +140,6 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
     }
     world.audit_degraded_idle()?;
     world.audit()?;
-    world.audit_replays()?;
-    world.audit_disk_pressure()?;
     world.check_tool(fork)?;
     world.audit_costs()?;
     is_meaningful(world)

@@ -96,7 +96,8 @@ impl World {
         self.audit_replicas()?;
         self.audit_indexes()?;
         self.take_census("at rest")?;
-        self.clone().audit_closed_segments()?;
+        self.in_fork(World::audit_closed_segments)?;
+        let at_rest = self.clone();
         // A node that dies from now on has nothing left to lose: that excuses nothing.
         let lives = self.ledger.lives.clone();
         self.be_reborn()?;
@@ -110,9 +111,18 @@ impl World {
         let scenario = std::sync::Arc::clone(&self.scenario);
         self.marks.count(Mark::TailLost, check::lost_tail(&self.ledger, &views));
         check::all(&scenario.checks, &self.ledger, &views, &mut self.looks)?;
-        self.clone().audit_group_records()?;
-        self.audit_share_resets()?;
-        self.audit_tombstones()
+        // Coordinators may have written records as they loaded their logs.
+        self.in_fork(World::audit_group_records)?;
+        // Only cold caches show what a backlog costs.
+        self.in_counted_fork(&self.clone(), World::audit_share_resets)?;
+        // These begin before the restarts, which would cure a stale cache or a lost timer.
+        let audits = [
+            World::audit_share_resets,
+            World::audit_tombstones,
+            World::audit_replays,
+            World::audit_disk_pressure,
+        ];
+        audits.into_iter().try_for_each(|audit| self.in_counted_fork(&at_rest, audit))
     }
 
     /// Reads every partition that clients know of; with `known`, only the last records of those, which a recovery has to do with.

@@ -46,19 +46,14 @@ impl World {
             self.looks.entry(AVAILABLE).or_default().excuses(true);
             return Ok(());
         };
-        let original = self.clone();
-        let within = self.failover_time();
-        // The probe has its own bounds, and the faults that stay are no longer recorded.
-        self.watch_advances(false);
-        self.heal_majority(&majority);
-        self.probe(&majority, within)?;
-        self.count_elections(&majority, original.now, original.facts.len())?;
-        let fork = std::mem::replace(self, original);
-        self.hash.number(fork.hash.finish());
-        self.ledger.causes.tolerated = fork.ledger.causes.tolerated;
-        (self.events, self.looks, self.longest_outage) =
-            (fork.events, fork.looks, fork.longest_outage);
-        Ok(())
+        let (within, since, facts) = (self.failover_time(), self.now, self.facts.len());
+        self.in_fork(|fork| {
+            // The probe has its own bounds, and the faults that stay are no longer recorded.
+            fork.watch_advances(false);
+            fork.heal_majority(&majority);
+            fork.probe(&majority, within)?;
+            fork.count_elections(&majority, since, facts)
+        })
     }
 
     /// The smallest majority whose disks are undamaged, with as few of the active faults as can be.

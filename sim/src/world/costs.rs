@@ -7,7 +7,7 @@ mod idle;
 
 use super::World;
 use crate::check::COSTS;
-use crate::cost::{BOUNDS, Costs, Count, Measure, Peak, Totals};
+use crate::cost::{BOUNDS, COUNTS, Costs, Count, Measure, Peak, Totals};
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::marks::Mark;
@@ -48,6 +48,8 @@ pub(super) struct Meter {
     largest_message: u64,
     largest_download: u64,
     idle: idle::Idle,
+    /// The time that has passed in the forks whose costs are included.
+    forked_time: Nanos,
 }
 
 /// Where and when a peak was reached.
@@ -126,8 +128,12 @@ impl Meter {
         &mut self.conns[slot]
     }
 
-    /// Takes over how close a fork has come to each bound.
-    pub fn absorb(&mut self, fork: &Meter) {
+    /// Adds what a fork has spent in `time` since `start`, and how close it has come to each bound.
+    pub fn absorb(&mut self, start: &Meter, fork: &Meter, time: Nanos) {
+        self.forked_time += time;
+        for &(count, _) in COUNTS {
+            self.totals[count] += fork.totals[count] - start.totals[count];
+        }
         for (bound, (peak, scene)) in BOUNDS.iter().zip(fork.peaks) {
             self.observe(bound.measure, peak.spent, peak.allowed, scene);
         }
@@ -330,7 +336,7 @@ impl World {
         let (totals, nodes) = (&mut costs.totals, self.nodes.len() as u64);
         totals[Count::Runs] = 1;
         totals[Count::Upsets] = self.count_upsets();
-        totals[Count::NodeSeconds] = nodes * self.now.div_ceil(SECOND);
+        totals[Count::NodeSeconds] = nodes * (self.now + self.meter.forked_time).div_ceil(SECOND);
         totals[Count::LinkSeconds] = (nodes - 1) * totals[Count::NodeSeconds];
         totals[Count::NodeRequests] = nodes * totals[Count::Requests];
         totals[Count::NodeUpsets] = nodes * totals[Count::Upsets];

@@ -72,7 +72,7 @@ impl World {
     }
 
     /// Tombstones go only in a cleaning, and an idle log has none. So this writes to a compacted
-    /// topic until its old tombstones are gone. It comes last, since the ledger is not told.
+    /// topic until its old tombstones are gone. It needs a fork, since the ledger is not told.
     pub(super) fn audit_tombstones(&mut self) -> Result<(), Failure> {
         let census = self.ledger.censuses.last().into_iter().flat_map(|census| &census.logs);
         let mut tables = census.filter(|(_, log)| last_tombstone(log).is_some());

@@ -33,26 +33,32 @@ impl World {
         {
             return Ok(());
         }
-        let mut fork = self.clone();
-        fork.heal();
-        fork.down(id as u32, Death::Kill);
-        let Some(spot) = fork.nodes[id].corrupt_commit_batch(&mut chance) else { return Ok(()) };
-        let known = fork.facts.len();
-        fork.boot(id as u32);
+        self.in_fork(|fork| fork.recover_corrupt_journal(id, &mut chance))
+    }
+
+    /// The node recovers alone, since it breaks its promises to clients and other replicas.
+    fn recover_corrupt_journal(&mut self, id: usize, chance: &mut Chance) -> Result<(), Failure> {
+        self.aimed.clear();
+        self.heal();
+        self.lively = false;
+        for node in 0..self.scenario.nodes {
+            self.down(node, Death::Kill);
+        }
+        let Some(spot) = self.nodes[id].corrupt_commit_batch(chance) else { return Ok(()) };
+        self.replicas.forget_commits();
+        let known = self.facts.len();
+        self.boot(id as u32);
+        self.nodes[id].may_refuse = true;
         let has_started = |world: &World| {
             let is_recovered = |fact: &Fact| matches!(fact, Fact::Recovered { .. });
             !world.nodes[id].up || world.facts_since(known, id).any(is_recovered)
         };
-        // The ledger knows nothing of this loss, so the verdicts of other checks do not count.
-        if fork.run_until(PATIENCE, "liveness", "recovery", has_started).is_err() {
-            return Ok(());
-        }
+        self.run_until(PATIENCE, "liveness", "recovery", has_started)?;
         self.looks.entry(REPORTED).or_default().judge();
         let warns = |fact: &Fact| matches!(fact, Fact::Warning(what) if what.contains("corrupt"));
-        if !fork.nodes[id].up || fork.facts_since(known, id).any(warns) {
+        if !self.nodes[id].up || self.facts_since(known, id).any(warns) {
             return Ok(());
         }
-        *self = fork;
         let what = format!("node {id} has recovered without reporting the corruption of {spot:?}");
         Err(Failure::new(REPORTED, what))
     }
@@ -72,7 +78,7 @@ impl World {
     /// The journal no longer protects a closed segment that a checkpoint covers, so a power loss
     /// must find nothing to tear in it.
     /// It runs on a fork, since its checkpoint would spare the audit's restarts their replay.
-    pub(super) fn audit_closed_segments(mut self) -> Result<(), Failure> {
+    pub(super) fn audit_closed_segments(&mut self) -> Result<(), Failure> {
         for id in 0..self.scenario.nodes {
             self.want_checkpoint(id);
         }

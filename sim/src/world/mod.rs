@@ -17,7 +17,8 @@
 //! | `client` | the body of a client: connecting, timeouts, frames |
 //! | `old_disks` | nodes that start on an old copy of their disk, or on another node's |
 //! | `owed` | answers that come too late |
-//! | `advances` | whoever waits without a cause must advance within a bound |
+//! | `advances` | in a calm world, whoever waits must advance within a bound |
+//! | `fork` | checks that change the world run on a copy |
 //! | `incident` | faults that stay, and the operator's remedies |
 //! | `availability` | a healed majority must serve while all other faults stay |
 //! | `backup` | backup, restore and import on a fork, and a broker on their result |
@@ -69,6 +70,7 @@ mod death;
 mod deposed;
 mod disk;
 mod fleet;
+mod fork;
 pub(crate) mod guests;
 mod health;
 mod held;

@@ -6,11 +6,11 @@ use super::{Node, World};
 use crate::chance::{Chance, Entity, Purpose};
 use crate::check::TIERS;
 use crate::failure::Failure;
-use crate::heap::{MS, SECOND};
+use crate::heap::MS;
 use sordini_log::{LogId, Offset};
 
 impl World {
-    /// Other data fill one node's disk up to its reserve. This comes after the final audit.
+    /// Other data fill one node's disk up to its reserve. It needs a fork.
     pub fn audit_disk_pressure(&mut self) -> Result<(), Failure> {
         let reserve = self.scenario.storage.reserve_bytes;
         if !self.scenario.broker.remote.is_writable() || reserve == 0 {
@@ -24,9 +24,6 @@ impl World {
         if oldest.is_empty() {
             return Ok(());
         }
-        // After the audit's restarts, the leaders must first find their claims.
-        self.pause(SECOND)?;
-        let node = &self.nodes[id];
         let (refusals, end) = (node.platter.counts.full, self.now + PATIENCE);
         let taken = node.platter.free().saturating_sub(reserve - 1);
         self.nodes[id].platter.capacity -= taken;

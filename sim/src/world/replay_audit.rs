@@ -1,8 +1,7 @@
 //! The check `replays_advance`: consumers of offloaded records advance at any pace and over a
 //! narrow link, and the node downloads little more than they get.
 //!
-//! The history is a new topic with one replica. This comes after the final audit, since the
-//! ledger is not told.
+//! The history is a new topic with one replica. It needs a fork, since the ledger is not told.
 
 use super::World;
 use super::audit::{CLOSED, PATIENCE};

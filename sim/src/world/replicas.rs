@@ -264,6 +264,11 @@ impl Replicas {
         self.given_up.insert(log);
     }
 
+    /// Every log may have lost committed records and epochs.
+    pub(super) fn forget_commits(&mut self) {
+        self.logs.clear();
+    }
+
     /// The node has another disk.
     pub(super) fn lose_disk(&mut self, id: u32) {
         let lost = self.disks.range((id, LogId(0))..=(id, LogId(u64::MAX)));

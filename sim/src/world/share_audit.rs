@@ -309,17 +309,15 @@ impl World {
     /// A rewound group has the whole partition as its lag, and a deleted one has no offsets.
     pub(super) fn audit_share_resets(&mut self) -> Result<(), Failure> {
         let Some(name) = &self.configured_share_groups().pop() else { return Ok(()) };
-        let mut fork = self.clone();
-        let log = (fork.ledger.share_group(name).settings.topics[0].clone(), 0);
-        let Some(id) = fork.topic_id(&log.0)? else { return Ok(()) };
-        let Some((before, _)) = fork.read_log(&log, all_records)? else { return Ok(()) };
-        fork.poll_share_backlog(&log.0, id)?;
-        self.meter.absorb(&fork.meter);
-        fork.audit_share_assignment(&log.0)?;
+        let log = (self.ledger.share_group(name).settings.topics[0].clone(), 0);
+        let Some(id) = self.topic_id(&log.0)? else { return Ok(()) };
+        let Some((before, _)) = self.read_log(&log, all_records)? else { return Ok(()) };
+        self.poll_share_backlog(&log.0, id)?;
+        self.audit_share_assignment(&log.0)?;
         let request = (&requests::alter_offsets(name, &log.0, &[before.start]), 0);
-        fork.query(CHECK, request, |r: AlterShareGroupOffsetsResponse| require(r.error_code))?;
-        let Some(found) = fork.share_offsets(name)? else { return Ok(()) };
-        let Some((after, _)) = fork.read_log(&log, all_records)? else { return Ok(()) };
+        self.query(CHECK, request, |r: AlterShareGroupOffsetsResponse| require(r.error_code))?;
+        let Some(found) = self.share_offsets(name)? else { return Ok(()) };
+        let Some((after, _)) = self.read_log(&log, all_records)? else { return Ok(()) };
         // -1 while the coordinator has not heard from the leader.
         let is_right = |(_, start, lag): &(String, i64, i64)| {
             *start == before.start && (*lag == -1 || *lag == before.end - before.start)
@@ -330,15 +328,15 @@ impl World {
         }
         let groups_names = vec![name.as_str().into()];
         let request = (&DeleteGroupsRequest { groups_names, ..Default::default() }, 2);
-        fork.query(CHECK, request, |r: DeleteGroupsResponse| match only(r.results)?.error_code {
+        self.query(CHECK, request, |r: DeleteGroupsResponse| match only(r.results)?.error_code {
             69 => Ok(()),
             code => require(code),
         })?;
-        match fork.share_offsets(name)?.filter(|found| !found.is_empty()) {
+        match self.share_offsets(name)?.filter(|found| !found.is_empty()) {
             Some(found) => {
                 Err(Failure::new(CHECK, format!("{name} was deleted, but has {found:?}")))
             }
-            None => fork.audit_group_records(),
+            None => self.audit_group_records(),
         }
     }
 }
