@@ -123,6 +123,7 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
     world.await_balance()?;
     world.check_availability()?;
     world.check_incidents()?;
+    world.check_calm_progress()?;
     let mut fork = world.fork_for_tool();
     // A tool kills, fences and damages its cluster behind the back of the faults.
     fork.iter_mut().for_each(|fork| fork.watch_advances(false));
@@ -138,6 +139,7 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
         }
         converged => converged?,
     }
+    world.enforce_bounds();
     world.audit_degraded_idle()?;
     world.audit()?;
     world.check_tool(fork)?;

@@ -42,7 +42,7 @@ const EVENT_BUDGET: u64 = 100_000;
 fn failure(scenario: &Arc<Scenario>) -> Option<String> {
     let budget = match &scenario.file {
         // A bug that the broker really had may need any of the seeds.
-        file if file.contains("../scenarios/regressions/") => 5 * EVENT_BUDGET,
+        file if file.contains("../scenarios/regressions/") => 6 * EVENT_BUDGET,
         // `tests/mutants.rs` runs all their seeds, with and without the planted bug.
         file if file.contains("../scenarios/mutants/") => 0,
         _ => EVENT_BUDGET,
@@ -115,4 +115,18 @@ fn answers_that_wait_for_no_sync_are_lost_now_and_then() {
         .all_seeds()
         .any(|seed| run(&scenario, seed, Watch::default()).report.marks.of(Mark::TailLost) > 0);
     assert!(lost, "a crash never took anything: that it may is not tried");
+}
+
+#[test]
+fn the_calm_fork_judges_progress_and_leaves_its_run_unchanged() {
+    let report = |check: &str| {
+        let text = format!("title = 'calm'\nspan = '1s'\n[[load]]\nkind = 'produce'\n{check}");
+        let scenario = Arc::new(Scenario::parse("calm", &text).expect("a scenario"));
+        let outcome = run(&scenario, 0, Watch::default());
+        assert!(outcome.failure.is_none(), "{:?}", outcome.failure);
+        outcome.report
+    };
+    let (plain, forked) = (report(""), report("[[check]]\nkind = 'advances'"));
+    assert!(forked.looks["advances"].judged > plain.looks["advances"].judged + 10);
+    assert_eq!((forked.simulated, forked.costs.totals), (plain.simulated, plain.costs.totals));
 }

@@ -150,7 +150,7 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     ("liveness", "every operation that the broker starts completes"),
     ("nothing_hidden", "responses reveal nothing that the ACLs deny"),
     ("answered_in_time", "a response that is ready is sent promptly"),
-    (ADVANCES, "without a cause of delay, every client, group and log advances within a bound"),
+    (ADVANCES, "no partition or member is passed over, and after the faults no one waits long"),
     (REMEDIED, "the runbook's remedy for a fault that stays makes the cluster whole again"),
     (AVAILABLE, "a healthy majority serves in time while the other faults persist"),
     (ELECTIONS, "leadership stays stable during the availability check"),
@@ -219,17 +219,24 @@ pub struct Wanted {
     pub converged_within: Nanos,
     /// How long each operation of the availability check may take.
     pub available_within: Nanos,
+    /// Whether every seed has the calm fork of `advances`.
+    pub always_has_calm_fork: bool,
 }
 
 impl Default for Wanted {
     fn default() -> Wanted {
         let names = vec![true; CHECKS.len()];
-        Wanted { names, converged_within: 60 * SECOND, available_within: 20 * SECOND }
+        Wanted {
+            names,
+            converged_within: 60 * SECOND,
+            available_within: 20 * SECOND,
+            always_has_calm_fork: false,
+        }
     }
 }
 
 impl Wanted {
-    /// Reads the `[[check]]`s of a scenario. Without any, or with only `converged` and `available`, every check runs.
+    /// Reads the `[[check]]`s of a scenario. Unless they name rows of [`CHECKS`], all of those run.
     pub fn read(root: &Params<'_>) -> Result<Wanted, BadInput> {
         let mut wanted = Wanted::default();
         let mut chosen = vec![false; CHECKS.len()];
@@ -241,9 +248,11 @@ impl Wanted {
             } else if kind == AVAILABLE {
                 let within = params.time("within")?;
                 wanted.available_within = within.unwrap_or(wanted.available_within);
+            } else if kind == ADVANCES {
+                wanted.always_has_calm_fork = true;
             } else {
                 let found = CHECKS.iter().position(|c| c.name == kind);
-                let names = CHECKS.iter().map(|c| c.name).chain([CONVERGED, AVAILABLE]);
+                let names = CHECKS.iter().map(|c| c.name).chain([CONVERGED, AVAILABLE, ADVANCES]);
                 let names: Vec<&str> = names.collect();
                 chosen[found.ok_or_else(|| params.wrong_choice("kind", &names))?] = true;
             }

@@ -18,7 +18,7 @@ const AMPLE_BYTES: u64 = 1 << 30;
 const SPACE_RETRY_MS: u64 = 6000;
 
 /// Faults that cut links, and so disturb both ends.
-pub(super) const OF_LINKS: &[&str] = &["depose", "peer_link"];
+const OF_LINKS: &[&str] = &["depose", "peer_link"];
 
 /// After so long, a node has recovered from a fault.
 const RECOVERY: Nanos = 3 * SECOND;
@@ -36,7 +36,6 @@ impl World {
 
     /// A fault affects a node until then.
     pub(super) fn disturb(&mut self, id: u32, fault: &str, until: Nanos) {
-        self.note_delay(id, fault);
         for node in self.nodes.iter_mut().filter(|n| n.id == id || OF_LINKS.contains(&fault)) {
             node.disturbed_until = node.disturbed_until.max(Some(until));
         }
@@ -131,7 +130,7 @@ impl World {
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION if outcome == Outcome::Unknown(code) => {
                 ("an unknown topic while metadata lag", true)
             }
-            // The check `advances` bounds how long these may go on without a cause.
+            // The check `advances` bounds how long these may go on after the faults.
             _ if code != 0 && outcome == Outcome::Unknown(code) => ("other retriable errors", true),
             _ => return Ok(()),
         };

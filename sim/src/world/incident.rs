@@ -6,7 +6,6 @@
 
 mod remedies;
 
-use super::advances::Party;
 use super::{Actor, Death, Kind, World};
 use crate::failure::Failure;
 use crate::fault::NEVER;
@@ -38,15 +37,11 @@ impl World {
         if incidents.is_empty() || !self.scenario.cluster && self.nodes.len() > 1 {
             return Ok(());
         }
-        let original = self.clone();
-        self.heal_all_but(&incidents);
-        self.endure()?;
-        self.apply_remedies(&incidents)?;
-        let fork = std::mem::replace(self, original);
-        self.hash.number(fork.hash.finish());
-        self.ledger.causes.tolerated = fork.ledger.causes.tolerated;
-        (self.events, self.looks) = (fork.events, fork.looks);
-        Ok(())
+        self.in_fork(|fork| {
+            fork.heal_all_but(&incidents);
+            fork.endure()?;
+            fork.apply_remedies(&incidents)
+        })
     }
 
     fn heal_all_but(&mut self, incidents: &[Incident]) {
@@ -68,19 +63,10 @@ impl World {
         (0..self.scenario.nodes).for_each(|id| self.boot(id));
     }
 
-    /// Whoever is waiting after the failover must advance, unless the incident is its cause.
+    /// Whoever is waiting after the failover must advance, if the healthy nodes suffice.
     fn endure(&mut self) -> Result<(), Failure> {
-        self.pause(ENDURED)?;
-        let is_waiting = |id: &u32| {
-            self.is_awaited(
-                self.now,
-                |party| matches!(party, Party::Client(client, _) if client == id),
-            )
-        };
-        let waiting: Vec<u32> = (0..self.clients.len() as u32).filter(is_waiting).collect();
-        self.keep_working(&waiting);
-        self.await_advances(|_| true)?;
-        self.keep_working(&[]);
+        self.advance_under_load(ENDURED)?;
+        self.await_background_work()?;
         // What they have begun must not undo the remedy.
         self.pause(SECOND / 4)?;
         self.lively = false;

@@ -85,7 +85,8 @@ impl World {
             if writes(Lane::Journal) || writes(Lane::Store) || works {
                 end = end.max(self.now + QUIET);
             }
-            let is_cleaner = |party: &Party| matches!(party, Party::Cleaner(_));
+            let is_cleaner =
+                |party: &Party| matches!(party, Party::Cleaner(_) | Party::SlowCleaner(_));
             if self.now + QUIET > end && self.is_awaited(rest_ends - NEXT_CLEANING, is_cleaner) {
                 end = self.now + QUIET;
                 // Its result is still to be written.

@@ -1,6 +1,6 @@
 //! Clients whose requests of one API keep getting retriable errors, or no response.
 
-use super::delays::{Access, Allowance};
+use super::calm::Calm;
 use super::tap::{Request, Tap};
 use super::{Party, Survey, Tries};
 use crate::heap::Nanos;
@@ -9,16 +9,19 @@ use crate::world::World;
 use crate::world::client::BACKOFF_MAX;
 use sordini_btree::BTreeMap;
 use sordini_core::metadata::{Metadata, Topic};
+use sordini_core::node::groups::OFFSETS_TOPIC;
 use sordini_core::seam::ConnId;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::{self as api, Message};
-use sordini_wire::primitive::{Str, Uuid};
+use sordini_wire::primitive::Uuid;
 use std::collections::VecDeque;
 
-/// The errors that only a cause of delay explains. Others depend on what clients do.
+/// The errors that must end in a calm world. Others depend on what clients do.
 const RETRIABLE: [i16; 13] = [3, 5, 6, 7, 14, 15, 16, 19, 20, 41, 51, 56, 78];
 /// How many responses may wait for their workload, behind one from another node.
 const ANSWERED_MAX: usize = 32;
+/// The APIs of group members, which need only their coordinator.
+const OF_GROUPS: [i16; 8] = [8, 11, 12, 13, 14, 68, 76, 88];
 /// The APIs of transactions and share sessions, which may involve any log.
 const OF_MANY_LOGS: [i16; 7] = [22, 24, 25, 26, 28, 78, 79];
 
@@ -87,16 +90,15 @@ impl Clients {
                 self.fail(client.id, request.clone(), None, now);
             }
         }
-        for (&(id, key), failed) in &self.failed {
+        let calm = survey.calm;
+        for (&(id, key), failed) in self.failed.iter().filter(|(_, f)| is_owed(calm, &f.request)) {
             // The client has its routes from its bootstrap node.
             let nodes = [failed.request.node, world.clients[id as usize].node()];
-            let [asked, bootstrap] = nodes.map(|node| survey.delays.node(node, Access::Serve));
-            let is_retrying = now <= failed.at + BACKOFF_MAX;
-            let allowance = needs(survey, taps, &failed.request).map(|allowance| {
-                let is_busy = !is_retrying || asked.is_none() || bootstrap.is_none();
-                allowance.and(asked.unwrap_or_default()).and(Allowance { is_busy, ..allowance })
-            });
-            survey.note(Party::Client(id, key), failed.began, allowance, Tries::always(failed.at));
+            if now <= failed.at + BACKOFF_MAX && nodes.iter().all(|id| calm.node(*id).is_some()) {
+                survey.note(Party::Client(id, key), failed.began, 0, Tries::always(failed.at));
+            } else {
+                survey.note_pause(Party::Client(id, key));
+            }
         }
     }
 
@@ -115,75 +117,27 @@ pub(super) fn topic_of<'a>(metadata: &'a Metadata, name: &str, id: Uuid) -> Opti
     if name.is_empty() { metadata.topic_by_id(id.into()) } else { metadata.topic(name) }
 }
 
-/// The allowance of a request, by the logs and nodes that it needs.
-fn needs(
-    survey: &Survey<'_>,
-    taps: &BTreeMap<ConnId, Tap>,
-    request: &Request,
-) -> Option<Allowance> {
-    let (world, delays) = (survey.world, survey.delays);
-    let metadata = delays.metadata(world)?;
-    let partitions = |name: &str, id: Uuid, indexes: &mut dyn Iterator<Item = i32>, access| {
-        let topic = topic_of(metadata, name, id)?;
-        let mut sum = Allowance::default();
-        for index in indexes {
-            sum = sum.and(delays.log(world, topic.partition(index)?.log, access)?);
-        }
-        Some(sum)
+/// Whether a request has to succeed.
+fn is_owed(calm: &Calm<'_>, request: &Request) -> bool {
+    let exists = |name: &str, id: Uuid, index: i32| {
+        topic_of(calm.metadata, name, id).is_some_and(|topic| topic.partition(index).is_some())
     };
-    let mut sum = delays.log(world, sordini_log::LogId::METADATA, Access::Serve)?;
     if let Some(produce) = request.body::<api::produce::ProduceRequest>() {
-        if produce.transactional_id.is_some() {
-            return delays.all_logs(world, Access::Produce);
-        }
-        for topic in &produce.topic_data {
-            let indexes = &mut topic.partition_data.iter().map(|partition| partition.index);
-            sum = sum.and(partitions(&topic.name, topic.topic_id, indexes, Access::Produce)?);
-        }
-        return Some(sum);
-    }
-    if let Some(group) = group_of(request) {
-        return delays.coordinator(world, &group);
-    }
-    sum = sum.and(delays.store(world)?);
-    if let Some(fetch) = request.body::<api::fetch::FetchRequest>() {
-        for topic in &fetch.topics {
-            let indexes = &mut topic.partitions.iter().map(|partition| partition.partition);
-            sum = sum.and(partitions(&topic.topic, topic.topic_id, indexes, Access::Serve)?);
-        }
-        // An incremental fetch names only what has changed.
-        if fetch.session_epoch > 0 {
-            for log in taps.get(&request.conn)?.fetches.logs() {
-                sum = sum.and(delays.log(world, log, Access::Serve)?);
-            }
-        }
+        let mut topics = produce.topic_data.iter();
+        calm.is_writable
+            && (calm.is_lossless || produce.transactional_id.is_none())
+            && topics.all(|t| t.partition_data.iter().all(|p| exists(&t.name, t.topic_id, p.index)))
+    } else if let Some(fetch) = request.body::<api::fetch::FetchRequest>() {
+        let mut topics = fetch.topics.iter();
+        topics.all(|t| t.partitions.iter().all(|p| exists(&t.topic, t.topic_id, p.partition)))
     } else if let Some(list) = request.body::<api::list_offsets::ListOffsetsRequest>() {
-        for topic in &list.topics {
-            let indexes = &mut topic.partitions.iter().map(|partition| partition.partition_index);
-            sum = sum.and(partitions(&topic.name, Uuid::ZERO, indexes, Access::Serve)?);
-        }
+        let mut topics = list.topics.iter();
+        topics.all(|t| t.partitions.iter().all(|p| exists(&t.name, Uuid::ZERO, p.partition_index)))
+    } else if OF_GROUPS.contains(&request.key) {
+        calm.metadata.topic(OFFSETS_TOPIC).is_some() || calm.is_whole && calm.is_writable
     } else {
-        sum = sum.and(delays.all_logs(world, Access::Produce)?);
-        if !OF_MANY_LOGS.contains(&request.key) {
-            sum = sum.and(delays.all_nodes(world)?);
-        }
+        calm.is_writable
+            && calm.is_lossless
+            && (calm.is_whole || OF_MANY_LOGS.contains(&request.key))
     }
-    Some(sum)
-}
-
-/// The group of a request that needs only its coordinator.
-fn group_of(request: &Request) -> Option<Str> {
-    macro_rules! first_of {
-        ($($kind:ty),+) => { None$(.or_else(|| request.body::<$kind>().map(|r| r.group_id)))+ };
-    }
-    first_of!(
-        api::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
-        api::heartbeat::HeartbeatRequest,
-        api::join_group::JoinGroupRequest,
-        api::leave_group::LeaveGroupRequest,
-        api::offset_commit::OffsetCommitRequest,
-        api::share_group_heartbeat::ShareGroupHeartbeatRequest,
-        api::streams_group_heartbeat::StreamsGroupHeartbeatRequest,
-        api::sync_group::SyncGroupRequest
-    )
 }

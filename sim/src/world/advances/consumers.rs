@@ -1,9 +1,10 @@
 //! Consumers whose fetches succeed, but bring nothing of a partition that has records for them.
 
 use super::clients::topic_of;
-use super::delays::{Access, RECOVERY};
 use super::tap::{Exchange, Tap};
 use super::{Party, Survey, Tries};
+use crate::check::ADVANCES;
+use crate::failure::Failure;
 use crate::world::World;
 use sordini_btree::BTreeMap;
 use sordini_core::seam::ConnId;
@@ -21,6 +22,8 @@ struct Position {
     /// Whether the partition had records at that offset when the last response came.
     is_behind: bool,
     misses: Tries,
+    /// While it has local records: how many more responses may serve other partitions instead.
+    turns_left: Option<usize>,
 }
 
 impl Position {
@@ -34,19 +37,15 @@ impl Position {
 pub(super) struct Session(BTreeMap<LogId, Position>);
 
 impl Session {
-    pub fn logs(&self) -> impl Iterator<Item = LogId> {
-        self.0.keys().copied()
-    }
-
-    /// Returns whether to look now. A slow consumer's next fetch is far away.
-    pub fn on_exchange(&mut self, world: &World, exchange: &Exchange<'_>) -> bool {
+    /// Fails if a partition misses its turn.
+    pub fn on_exchange(&mut self, world: &World, exchange: &Exchange<'_>) -> Result<(), Failure> {
         let Some((request, response)) = exchange.bodies::<FetchRequest, FetchResponse>() else {
-            return false;
+            return Ok(());
         };
         let node = &world.nodes[exchange.request.node as usize];
         if !node.up || response.error_code != 0 {
             self.0.clear();
-            return false;
+            return Ok(());
         }
         let core = node.shard.node();
         let log_of = |name: &str, id: Uuid, index: i32| {
@@ -61,6 +60,7 @@ impl Session {
                 let position = self.0.entry(log).or_default();
                 if position.offset != wanted.fetch_offset {
                     position.restart();
+                    position.turns_left = None;
                 }
                 (position.offset, position.node) = (wanted.fetch_offset, node.id);
                 order.push(log);
@@ -93,7 +93,10 @@ impl Session {
         let is_cut_short = response.throttle_time_ms > 0
             || all.clone().any(is_redirected)
             || results.keys().any(|log| is_served(log) && (is_incremental || is_old(log)));
-        let mut is_due = false;
+        let is_in_session_order = is_incremental
+            && response.throttle_time_ms == 0
+            && !results.keys().any(|log| is_served(log) && is_old(log));
+        let (others, serves_any) = (self.0.len().saturating_sub(1), all.clone().any(has_records));
         for (log, position) in &mut self.0 {
             let is_crowded_out = order.iter().take_while(|other| *other != log).any(is_served);
             let is_isolated = request.isolation_level == 1;
@@ -104,6 +107,22 @@ impl Session {
                 (None, true) => partition.last_stable_offset().wire(),
                 (None, false) => partition.high_watermark().wire(),
             });
+            // A served partition goes to the end of its session, so each other one is ahead once.
+            let is_passed_over = is_in_session_order
+                && !results.get(log).is_some_and(|data| has_records(data) || is_redirected(data))
+                && led.filter(|p| p.knows_log_start()).is_some_and(|p| {
+                    (p.start().wire()..p.last_stable_offset().wire()).contains(&position.offset)
+                });
+            position.turns_left = match position.turns_left {
+                _ if !is_passed_over => None,
+                None => Some(others),
+                Some(0) if serves_any => {
+                    let (name, id) = (world.partition_name(*log), request.session_id);
+                    let what = format!("fetch session {id} serves others twice before {name}");
+                    return Err(Failure::new(ADVANCES, what));
+                }
+                Some(left) => Some(left - usize::from(serves_any)),
+            };
             if is_cut_short || is_crowded_out || is_served(log) || end <= Some(position.offset) {
                 position.restart();
                 continue;
@@ -111,12 +130,9 @@ impl Session {
             // A response that omits the partition may be older than the records.
             if std::mem::replace(&mut position.is_behind, true) || results.contains_key(log) {
                 position.misses.add(world.now);
-                // The first miss counts only if no look spans both it and an earlier cause.
-                is_due |= position.misses.0[1].is_none();
-                is_due |= position.misses.0[0].is_some_and(|first| first + RECOVERY < world.now);
             }
         }
-        is_due
+        Ok(())
     }
 }
 
@@ -129,23 +145,18 @@ fn is_redirected(data: &PartitionData) -> bool {
 }
 
 pub(super) fn survey(survey: &mut Survey<'_>, taps: &BTreeMap<ConnId, Tap>) {
-    let (world, delays) = (survey.world, survey.delays);
+    let calm = survey.calm;
     for (conn, tap) in taps {
         for (log, position) in tap.fetches.0.iter().filter(|(_, position)| position.is_behind) {
-            let node = Some(&world.nodes[position.node as usize]).filter(|node| node.up);
+            let node = calm.node(position.node);
             let Some(core) = node.map(|node| node.shard.node()) else { continue };
             let Some(partition) = core.partitions().get(log) else { continue };
             // A merge replaces the chunk, and voids what was read of it.
             let manifest = core.metadata().manifest(partition.place());
             let mut chunks = manifest.iter().flat_map(|manifest| &manifest.chunks);
             let chunk = chunks.find(|chunk| position.offset < chunk.next.wire());
-            let allowance = || {
-                let local = delays.log(world, *log, Access::Serve)?;
-                let local = local.and(delays.node(position.node, Access::Serve)?);
-                Some(if partition.is_tiered() { local.and(delays.store(world)?) } else { local })
-            };
             let mark = position.moves ^ chunk.map_or(0, |chunk| chunk.name.seen.0 << 32);
-            survey.note(Party::Consumer(*conn, *log), mark, allowance(), position.misses);
+            survey.note(Party::Consumer(*conn, *log), mark, 0, position.misses);
         }
     }
 }

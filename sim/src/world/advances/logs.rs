@@ -1,9 +1,8 @@
 //! The brokers' own work: commits, replication, markers, compaction, uploads and recovery points.
 
-use super::delays::{Access, Allowance, RECOVERY};
 use super::tap::{Exchange, Request};
 use super::{Party, Survey};
-use crate::heap::{MS, SECOND};
+use crate::heap::MS;
 use crate::world::{Node, World};
 use sordini_btree::BTreeMap;
 use sordini_core::config::lookup::Lookup;
@@ -11,11 +10,6 @@ use sordini_core::partition::Partition;
 use sordini_log::{LogId, Offset};
 use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
 
-/// A cleaning takes effect with a checkpoint, which waits until the files that the last one
-/// replaced are removed, ms.
-const CHECKPOINT_MS: u64 = 8000;
-/// A cleaning reads a log twice and writes it once, with its indexes.
-const PASSES: u64 = 4;
 /// What a cleaning needs on a full disk besides its output and a part of the reserve.
 const SPARE_BYTES: u64 = 64 << 10;
 /// How many intervals an upload or a recovery point may take: one to notice, and one to retry.
@@ -66,14 +60,13 @@ impl Logs {
     }
 
     pub fn survey(&mut self, survey: &mut Survey<'_>) {
-        let world = survey.world;
-        let Some(metadata) = survey.delays.metadata(world) else { return };
-        let listed = metadata.topics().flat_map(|topic| &topic.partitions).map(|p| p.log);
+        let (world, calm) = (survey.world, survey.calm);
+        let listed = calm.metadata.topics().flat_map(|topic| &topic.partitions).map(|p| p.log);
         for log in listed.chain([LogId::METADATA]) {
             survey_replication(survey, log);
         }
         self.survey_markers(survey);
-        for node in world.nodes.iter().filter(|node| node.listening) {
+        for node in &calm.healthy {
             survey_cleaner(survey, node);
         }
         if world.scenario.broker.remote.is_writable() && world.may_tier() {
@@ -83,14 +76,13 @@ impl Logs {
     }
 
     fn survey_markers(&mut self, survey: &mut Survey<'_>) {
-        let (world, delays) = (survey.world, survey.delays);
+        let (world, calm) = (survey.world, survey.calm);
         self.endings.retain(|producer, ending| {
             ending.firsts.retain(|(log, first)| {
                 let Some((_, partition)) = leader_of(world, *log) else { return false };
                 let is_open = partition.transactions.first_of(*producer) == Some(*first);
-                if is_open && ending.is_confirmed {
-                    let allowance = delays.all_logs(world, Access::Serve);
-                    survey.note_waiting(Party::Marker(*log, *producer), first.0, allowance);
+                if is_open && ending.is_confirmed && calm.is_lossless {
+                    survey.note_waiting(Party::Marker(*log, *producer), first.0, 0);
                 }
                 is_open
             });
@@ -99,7 +91,7 @@ impl Logs {
     }
 
     fn survey_recovery_points(&mut self, survey: &mut Survey<'_>) {
-        let (world, delays) = (survey.world, survey.delays);
+        let (world, calm) = (survey.world, survey.calm);
         let (settings, count) = (&world.scenario.broker.remote, world.store.cuts.all.len());
         let mut tiered = replicas(world).map(|(_, p)| p).filter(|p| p.config.uploads());
         let (known, ends) = &mut self.points;
@@ -111,43 +103,34 @@ impl Logs {
             }
         } else if settings.cuts_kept > 0
             && tiered.any(|p| ends.get(&p.log).is_some_and(|end| *end < p.last_stable_offset()))
+            && (calm.is_whole && calm.is_writable && calm.is_lossless)
+            && calm.healthy.iter().all(|node| must_upload(world, node))
         {
-            let allowance = || {
-                let mut nodes = world.nodes.iter().filter(|node| node.listening);
-                let store = nodes.try_fold(delays.all_nodes(world)?, |sum, node| {
-                    Some(sum.and(store_of(survey, node)?))
-                })?;
-                // An attempt fails if its pause of commits was too short, and the next pauses longer.
-                let intervals = INTERVALS * settings.cut_interval_ms * MS + 2 * RECOVERY;
-                Some(store.and(delays.all_logs(world, Access::Produce)?).plus(intervals))
-            };
-            let allowance = allowance();
-            survey.note_waiting(Party::RecoveryPoint, count as u64, allowance);
+            let intervals = INTERVALS * settings.cut_interval_ms * MS;
+            survey.note_waiting(Party::RecoveryPoint, count as u64, intervals);
         }
     }
 }
 
 /// A log has a leader that commits its records, and its voters follow.
 fn survey_replication(survey: &mut Survey<'_>, log: LogId) {
-    let (world, delays) = (survey.world, survey.delays);
-    let allowance = || delays.log(world, log, Access::Serve);
+    let (world, calm) = (survey.world, survey.calm);
     let Some((_, leader)) = leader_of(world, log) else {
-        return survey.note_waiting(Party::Partition(log), 0, allowance());
+        return survey.note_waiting(Party::Partition(log), 0, 0);
     };
     let committed = leader.high_watermark();
     if committed < leader.end() {
-        survey.note_waiting(Party::Partition(log), committed.0, allowance());
+        survey.note_waiting(Party::Partition(log), committed.0, 0);
     }
     let voters = &leader.replicated.replica.hard().configuration.voters;
     for id in voters.iter().filter(|_| world.scenario.cluster) {
-        let Some(node) = world.nodes.get(id.node.0 as usize).filter(|node| node.listening) else {
+        let Some(node) = calm.node(id.node.0 as u32) else {
             continue;
         };
         let replica = node.shard.node().partitions().get(&log);
         let replica = replica.filter(|partition| partition.replicated.replica.me() == *id);
         if let Some(end) = replica.map(Partition::end).filter(|end| *end < committed) {
-            let both = allowance().zip(delays.node(node.id, Access::Produce));
-            survey.note_waiting(Party::Follower(log, node.id), end.0, both.map(|(a, b)| a.and(b)));
+            survey.note_waiting(Party::Follower(log, node.id), end.0, 0);
         }
     }
 }
@@ -183,7 +166,7 @@ pub(super) fn dirty_logs(node: &Node) -> impl Iterator<Item = &Partition> {
 /// A node cleans one log at a time, so it is enough that any of them advances. That holds for a
 /// throttled cleaner too, and on a full disk that has room for the output.
 fn survey_cleaner(survey: &mut Survey<'_>, node: &Node) {
-    let (world, delays, core) = (survey.world, survey.delays, node.shard.node());
+    let (world, core) = (survey.world, node.shard.node());
     let mut dirty = dirty_logs(node).peekable();
     if dirty.peek().is_none() {
         return;
@@ -192,40 +175,37 @@ fn survey_cleaner(survey: &mut Survey<'_>, node: &Node) {
     if lookup.broker("log.cleaner.enable").is_some_and(|(on, _)| on.eq_ignore_ascii_case("false")) {
         return;
     }
-    let (storage, mut position, mut bytes) = (core.storage(), 0_u64, 0);
+    let (storage, mut position) = (core.storage(), 0_u64);
     for partition in core.partitions().values().filter(|p| p.config.cleanup_compact) {
         let segments = storage.segments(partition.log);
         let newest = segments.iter().map(|segment| segment.round).max().unwrap_or(0);
         position += storage.clean_point(partition.log).through.0 + u64::from(newest);
-        bytes += segments.iter().map(|segment| segment.bytes).sum::<u64>();
     }
-    let has_room = |partition: &&Partition| {
+    let has_room = |partition: &Partition| {
         let largest = storage.segments(partition.log).iter().map(|s| s.bytes).max().unwrap_or(0);
         node.platter.free() > world.scenario.storage.reserve_bytes / 2 + largest + SPARE_BYTES
     };
-    let log = dirty.filter(has_room).find_map(|p| delays.log(world, p.log, Access::Serve));
-    let allowance = log.zip(delays.node(node.id, Access::Serve)).map(|(log, own)| {
+    if dirty.any(has_room) {
         let backoff_ms = lookup.number("log.cleaner.backoff.ms").clamp(0, 1 << 32) as u64;
-        let rate = lookup.double("log.cleaner.io.max.bytes.per.second").max(1.0);
-        // A piece that is shorter than a batch is doubled and read again, until that fits.
-        let rereads = if world.scenario.limits.compaction_piece_bytes < 1000 { 4 } else { 1 };
-        let throttled = ((PASSES * rereads * bytes) as f64 / rate * SECOND as f64) as u64;
-        log.and(own).plus((CHECKPOINT_MS + backoff_ms) * MS + throttled)
-    });
-    survey.note_waiting(Party::Cleaner(node.id), position, allowance);
+        let party = match world.ledger.intervals.cleaner_ms {
+            Some(_) => Party::Cleaner(node.id),
+            None => Party::SlowCleaner(node.id),
+        };
+        survey.note_waiting(party, position, backoff_ms * MS);
+    }
 }
 
-/// The allowance of a node's writes to the store. After a fault, it trusts its claim again only
-/// with its next check of it.
-fn store_of(survey: &Survey<'_>, node: &Node) -> Option<Allowance> {
-    let (world, delays) = (survey.world, survey.delays);
-    let owns = || node.shard.node().tiering_status(node.clock.mono(world.now)).owns_store;
-    delays.store(world).filter(|_| !delays.had_store_fault() || owns())
+/// After a fault of the store, a node trusts its claim again only with its next check of it.
+fn must_upload(world: &World, node: &Node) -> bool {
+    let had_fault = world.scenario.faults.iter().any(|fault| fault.name().starts_with("store_"))
+        || world.was_store_troubled(0)
+        || world.was_store_slow(0);
+    !had_fault || node.shard.node().tiering_status(node.clock.mono(world.now)).owns_store
 }
 
 /// Closed segments below the last stable offset are uploaded.
 fn survey_uploads(survey: &mut Survey<'_>) {
-    let (world, delays) = (survey.world, survey.delays);
+    let world = survey.world;
     for (node, partition) in
         replicas(world).filter(|(_, p)| p.config.uploads() && p.leads().is_some())
     {
@@ -234,13 +214,10 @@ fn survey_uploads(survey: &mut Survey<'_>) {
         let end = manifest.map_or(partition.start(), |manifest| manifest.end);
         let next = core.storage().segments(log).iter().map(|s| s.next).find(|next| *next > end);
         let is_due = |next| next <= partition.last_stable_offset() && next < partition.end();
-        if !next.is_some_and(is_due) || world.leader(log).is_none_or(|leader| leader.id != node.id)
-        {
-            continue;
+        let leads = world.leader(log).is_some_and(|leader| leader.id == node.id);
+        if next.is_some_and(is_due) && leads && must_upload(world, node) {
+            let intervals = INTERVALS * world.scenario.broker.remote.interval_ms * MS;
+            survey.note_waiting(Party::Upload(log), end.0, intervals);
         }
-        let both = delays.log(world, log, Access::Serve).zip(store_of(survey, node));
-        let intervals = INTERVALS * world.scenario.broker.remote.interval_ms * MS;
-        let allowance = both.map(|(log, store)| log.and(store).plus(intervals));
-        survey.note_waiting(Party::Upload(log), end.0, allowance);
     }
 }

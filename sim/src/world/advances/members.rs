@@ -2,11 +2,12 @@
 //! an owner, and a classic rebalance completes.
 //!
 //! Only successful heartbeats count as tries. So a member that is silent, dead or slow to revoke
-//! is a cause for its group, whatever the timeouts are.
+//! stops its group's clock, whatever the timeouts are.
 
-use super::delays::Allowance;
 use super::tap::{Exchange, Request, Tap};
 use super::{Party, Survey, Tries};
+use crate::check::ADVANCES;
+use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::config::lookup::Lookup;
@@ -72,6 +73,7 @@ struct Member {
     overtaken_at: Option<Nanos>,
     /// The connection of its last heartbeat. The first on a new one only repeats what was lost.
     conn: ConnId,
+    node: u32,
     /// Its heartbeats since any of these, in which it owed nothing.
     beats: Tries,
 }
@@ -232,8 +234,8 @@ impl Groups {
         }
     }
 
-    /// Returns whether to look now: a member that is behind has not been moved on.
-    pub fn on_exchange(&mut self, now: Nanos, exchange: &Exchange<'_>) -> bool {
+    /// Fails if three heartbeats in a row leave a member behind. No timer is involved in that.
+    pub fn on_exchange(&mut self, now: Nanos, exchange: &Exchange<'_>) -> Result<(), Failure> {
         let beat = Beat::of_consumer(exchange).or_else(|| Beat::of_share(exchange));
         if let Some(beat) = beat.or_else(|| Beat::of_streams(exchange)) {
             let group = self.all.entry(beat.group.clone()).or_default();
@@ -272,12 +274,11 @@ impl Groups {
                 group.classic.remove(&identity(instance, &left.member_id));
             }
         }
-        false
+        Ok(())
     }
 
     pub fn survey(&self, survey: &mut Survey<'_>, taps: &BTreeMap<ConnId, Tap>) {
-        let (world, delays, now) = (survey.world, survey.delays, survey.world.now);
-        let Some(metadata) = delays.metadata(world) else { return };
+        let (world, metadata, now) = (survey.world, survey.calm.metadata, survey.world.now);
         let lookup = Lookup { metadata, config: &world.scenario.broker };
         let delay = |key| 2 * lookup.number(key) as u64 * MS;
         let mut joining: BTreeMap<Str, BTreeSet<Str>> = BTreeMap::new();
@@ -291,13 +292,10 @@ impl Groups {
             }
         }
         for (name, group) in &self.all {
-            let allowance = || delays.coordinator(world, name);
             for (id, member) in &group.members {
                 if member.overtaken_at.is_some() && member.beats.is_recent(now) {
-                    // No timer is involved: its next heartbeat moves it on.
-                    let allowance = allowance().map(|_| Allowance::default());
                     let party = Party::Member(name.clone(), id.clone());
-                    survey.note(party, member.changed_at, allowance, member.beats);
+                    survey.note(party, member.changed_at, 0, member.beats);
                 }
             }
             let beats = group.members.values().map(|member| member.beats).reduce(Tries::least);
@@ -306,9 +304,8 @@ impl Groups {
                 && let Some(count) = group.unassigned(metadata)
             {
                 let wait = delay("group.streams.initial.rebalance.delay.ms");
-                let allowance = allowance().map(|own| own.plus(wait));
                 let party = Party::Assignment(name.clone());
-                survey.note(party, group.changes ^ count << 32, allowance, beats);
+                survey.note(party, group.changes ^ count << 32, wait, beats);
             }
             // The others must at least be told to join.
             if let Some(joined) = joining.get(name).filter(|_| group.members.is_empty()) {
@@ -317,24 +314,27 @@ impl Groups {
                 let wait = delay("group.initial.rebalance.delay.ms");
                 let is_back =
                     group.left_at.is_some_and(|(at, _)| at <= world.ledger.causes.failover_at);
-                let allowance = allowance().filter(|_| !is_back).map(|own| own.plus(wait));
-                survey.note(Party::Rebalance(name.clone()), group.changes, allowance, beats);
+                if !is_back {
+                    survey.note(Party::Rebalance(name.clone()), group.changes, wait, beats);
+                }
             }
         }
     }
 }
 
 impl Group {
-    fn on_beat(&mut self, beat: Beat, request: &Request, now: Nanos) -> bool {
+    fn on_beat(&mut self, beat: Beat, request: &Request, now: Nanos) -> Result<(), Failure> {
         let sent = request.at;
         let is_success = beat.code == 0 && beat.sent_epoch >= 0;
-        for other in self.members.values_mut().filter(|_| is_success) {
+        // A deposed coordinator knows nothing of the epochs of the next.
+        for other in self.members.values_mut().filter(|m| is_success && m.node == request.node) {
             if other.overtaken_at.is_none() && other.changed_at < sent && other.epoch < beat.epoch {
                 (other.overtaken_at, other.beats) = (Some(now), Tries::default());
             }
         }
         let member = self.members.entry(beat.member.clone()).or_default();
         member.open_joins = member.open_joins.saturating_sub(u32::from(beat.sent_epoch == 0));
+        member.node = request.node;
         let has_reconnected = std::mem::replace(&mut member.conn, request.conn) != request.conn;
         let mut has_changed = !is_success || beat.has_status || has_reconnected;
         if is_success {
@@ -347,7 +347,11 @@ impl Group {
             if member.overtaken_at.is_none_or(|at| at < sent) {
                 member.beats.add(now);
             }
-            return member.overtaken_at.is_some();
+            if member.overtaken_at.is_some() && member.beats.0[0].is_some() {
+                let what = format!("{} owes nothing, but stays behind {}", beat.member, beat.group);
+                return Err(Failure::new(ADVANCES, what));
+            }
+            return Ok(());
         }
         (member.changed_at, member.overtaken_at, member.beats) = (now, None, Tries::default());
         self.changes += 1;
@@ -356,7 +360,7 @@ impl Group {
         if is_gone && member.open_joins == 0 {
             self.members.remove(&beat.member);
         }
-        false
+        Ok(())
     }
 
     /// How many wanted partitions and active tasks no member has, if any.

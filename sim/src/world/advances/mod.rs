@@ -1,9 +1,10 @@
-//! The check `advances`: whoever waits for the brokers advances within a bound.
+//! The check `advances`: whoever waits for the brokers advances.
 //!
-//! Four times a second, observers list the parties that are waiting, each with its position. A
-//! party is charged for the time in which its position stays the same, unless [`delays`] knows a
-//! cause that touches it; then its clock starts again. The check therefore runs during the faults
-//! as well as after them, and does not depend on any timeout of clients or groups.
+//! Two rules count responses, and so hold during faults too: a fetch session serves its partitions
+//! in turn, and a member's heartbeats move it to its group's epoch.
+//!
+//! Time is judged only after the faults, in a [`calm`] world. Four times a second, observers
+//! list the waiting parties, each with its position, which must change within [`Party::bound`].
 //!
 //! | observer | parties | reads |
 //! |---|---|---|
@@ -16,9 +17,9 @@
 //! A client that thinks or pauses is not charged, so workloads declare nothing. Backups run on
 //! a fork, and have their own observer (`backup/stall.rs`).
 
+mod calm;
 mod clients;
 mod consumers;
-mod delays;
 mod logs;
 mod members;
 mod queues;
@@ -29,8 +30,8 @@ use crate::check::ADVANCES;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::link::Piece;
+use calm::Calm;
 pub(super) use consumers::has_records;
-use delays::{Allowance, Delays};
 use sordini_btree::BTreeMap;
 use sordini_core::seam::{CloseReason, ConnId};
 use sordini_log::LogId;
@@ -40,8 +41,8 @@ use sordini_wire::primitive::Str;
 const PERIOD: Nanos = 250 * MS;
 /// A party that has not tried for this long has stopped waiting.
 const IDLE: Nanos = SECOND;
-/// How long a phase is prolonged for parties that are never charged, because their nodes are busy.
-const AWAITED_MAX: Nanos = 60 * SECOND;
+/// How long a phase is prolonged at most for those who are waiting.
+const AWAITED_MAX: Nanos = 90 * SECOND;
 /// From this request timeout on, a client counts as having Kafka's default.
 const LONG_TIMEOUT: Nanos = 30 * SECOND;
 
@@ -64,8 +65,34 @@ pub(super) enum Party {
     /// A producer's transaction that has ended, and is still open in a log.
     Marker(LogId, i64),
     Cleaner(u32),
+    /// One that its configuration throttles.
+    SlowCleaner(u32),
     Upload(LogId),
     RecoveryPoint,
+}
+
+impl Party {
+    /// How long it may wait, beyond any interval that is configured for it.
+    fn bound(&self) -> Nanos {
+        match self {
+            Party::Consumer(..) | Party::Member(..) | Party::Assignment(_) => 10 * SECOND,
+            // Enough to stop distrusting a healed node, and less than any default timeout of Kafka.
+            Party::Client(..)
+            | Party::Rebalance(_)
+            | Party::Queue(..)
+            | Party::Partition(_)
+            | Party::Follower(..)
+            | Party::Marker(..)
+            | Party::Upload(_) => 20 * SECOND,
+            Party::Cleaner(_) | Party::RecoveryPoint => 60 * SECOND,
+            Party::SlowCleaner(_) => 1800 * SECOND,
+        }
+    }
+
+    /// Whether it takes seconds even if all is well, and goes on without clients.
+    fn is_background(&self) -> bool {
+        matches!(self, Party::Cleaner(_) | Party::SlowCleaner(_) | Party::RecoveryPoint)
+    }
 }
 
 /// When a party last tried in vain, oldest first. One or two tries prove no stall.
@@ -95,9 +122,9 @@ impl Tries {
 #[derive(Clone, Copy, Debug)]
 struct Wait {
     position: u64,
-    /// The position has been the same since then, without a cause of delay.
+    /// The position has been the same since then, in a calm world.
     since: Nanos,
-    /// The part of that time in which the nodes had nothing else to do.
+    /// The part of that time in which the party kept trying.
     charged: Nanos,
     bound: Nanos,
     tries: Tries,
@@ -121,7 +148,10 @@ pub struct Advances {
     is_on: bool,
     looked_at: Nanos,
     waits: BTreeMap<Party, Wait>,
-    delays: Delays,
+    /// Whether a wait beyond its bound fails.
+    has_bounds: bool,
+    /// The faults, exits and refused writes up to the last look. Each restarts all clocks.
+    upsets: u64,
     taps: BTreeMap<ConnId, tap::Tap>,
     clients: clients::Clients,
     groups: members::Groups,
@@ -132,35 +162,33 @@ pub struct Advances {
 /// One look at the world.
 struct Survey<'a> {
     world: &'a World,
-    delays: &'a Delays,
+    calm: &'a Calm<'a>,
     before: &'a BTreeMap<Party, Wait>,
     /// When the previous look was.
     since: Nanos,
     waits: BTreeMap<Party, Wait>,
-    /// How many parties were waiting for a cause.
-    excused: u64,
 }
 
 impl Survey<'_> {
-    /// A party is waiting. Without an allowance, it has a cause.
-    fn note(&mut self, party: Party, position: u64, allowance: Option<Allowance>, tries: Tries) {
-        let Some(allowance) = allowance else {
-            self.excused += 1;
-            return;
-        };
-        let new = Wait { position, since: self.since, charged: 0, bound: allowance.bound(), tries };
+    /// A party is waiting, and by its configuration may do so for `interval`.
+    fn note(&mut self, party: Party, position: u64, interval: Nanos, tries: Tries) {
         let known = self.before.get(&party).filter(|wait| wait.position == position);
-        let elapsed = if allowance.is_busy { 0 } else { self.world.now - self.since };
-        let wait = known.map_or(new, |wait| {
-            let (charged, bound) = (wait.charged + elapsed, wait.bound.max(new.bound));
-            Wait { charged, bound, tries, ..*wait }
-        });
-        self.waits.insert(party, wait);
+        let elapsed = self.world.now - self.since;
+        let (since, charged) = known.map_or((self.since, 0), |w| (w.since, w.charged + elapsed));
+        let bound = party.bound() + interval;
+        self.waits.insert(party, Wait { position, since, charged, bound, tries });
     }
 
     /// The same for a party that waits without asking.
-    fn note_waiting(&mut self, party: Party, position: u64, allowance: Option<Allowance>) {
-        self.note(party, position, allowance, Tries::always(self.world.now));
+    fn note_waiting(&mut self, party: Party, position: u64, interval: Nanos) {
+        self.note(party, position, interval, Tries::always(self.world.now));
+    }
+
+    /// A party has not tried since the last look: its clock stands still.
+    fn note_pause(&mut self, party: Party) {
+        if let Some(wait) = self.before.get(&party) {
+            self.waits.insert(party, *wait);
+        }
     }
 }
 
@@ -170,6 +198,13 @@ impl World {
         let is_on = is_on && (self.scenario.cluster || self.nodes.len() == 1);
         let groups = std::mem::take(&mut self.advances.groups);
         self.advances = Advances { is_on, looked_at: self.now, groups, ..Advances::default() };
+    }
+
+    /// The faults are over: from now on, no wait may exceed its bound.
+    pub fn enforce_bounds(&mut self) {
+        self.advances.has_bounds = true;
+        self.advances.waits.values_mut().for_each(|wait| wait.charged = 0);
+        self.advances.looked_at = self.now;
     }
 
     /// Before each event.
@@ -183,35 +218,40 @@ impl World {
     fn look_at_advances(&mut self) -> Result<(), Failure> {
         let mut state = std::mem::take(&mut self.advances);
         let since = std::mem::replace(&mut state.looked_at, self.now);
-        state.delays.update(self, since);
         state.close_taps(self);
-        let (delays, before, waits) = (&state.delays, &state.waits, BTreeMap::new());
-        let mut survey = Survey { world: self, delays, before, since, waits, excused: 0 };
-        state.clients.survey(&mut survey, &state.taps);
-        consumers::survey(&mut survey, &state.taps);
-        state.groups.survey(&mut survey, &state.taps);
-        state.queues.survey(&mut survey, &state.taps);
-        state.logs.survey(&mut survey);
-        let Survey { waits, excused, .. } = survey;
-
-        let now = self.now;
-        let is_late = |wait: &Wait| 2 * wait.proven(now) > wait.bound;
-        for (party, wait) in state.waits.iter().filter(|(_, wait)| is_late(wait)) {
-            let is_over = waits.get(party).is_none_or(|next| next.since != wait.since);
+        let refusals = self.nodes.iter().map(|n| n.platter.counts.full + n.platter.counts.refused);
+        let upsets = self.upsets + refusals.sum::<u64>();
+        let mut before = std::mem::take(&mut state.waits);
+        let is_upset = std::mem::replace(&mut state.upsets, upsets) != upsets;
+        before.retain(|_, _| !is_upset);
+        let calm = Calm::of(self, since);
+        if let Some(calm) = &calm {
+            let (before, waits) = (&before, BTreeMap::new());
+            let mut survey = Survey { world: self, calm, before, since, waits };
+            state.clients.survey(&mut survey, &state.taps);
+            consumers::survey(&mut survey, &state.taps);
+            state.groups.survey(&mut survey, &state.taps);
+            state.queues.survey(&mut survey, &state.taps);
+            state.logs.survey(&mut survey);
+            state.waits = survey.waits;
+        }
+        let (now, is_calm) = (self.now, calm.is_some());
+        self.advances = state;
+        if !self.advances.has_bounds || self.looks.entry(ADVANCES).or_default().excuses(!is_calm) {
+            return Ok(());
+        }
+        // Counted, so that `--marks` shows when a bound is getting tight.
+        for (party, wait) in before.iter().filter(|(_, wait)| 2 * wait.proven(now) > wait.bound) {
+            let is_over = self.advances.waits.get(party).is_none_or(|w| w.since != wait.since);
             self.ledger.tolerates("an advance in the second half of its bound", is_over);
         }
-        let looks = self.looks.entry(ADVANCES).or_default();
-        looks.judged += 1 + waits.len() as u64;
-        looks.excused += u64::from(excused > 0);
-        state.waits = waits;
-        self.advances = state;
         let mut waits = self.advances.waits.iter();
         let Some((party, wait)) = waits.find(|(_, wait)| wait.proven(now) > wait.bound) else {
             return Ok(());
         };
         let (from, to, bound) = (wait.since / MS, now / MS, wait.bound / MS);
         let what = format!(
-            "{} from {from} ms to {to} ms, without a cause; the bound is {bound} ms",
+            "{} from {from} ms to {to} ms, in a calm world; the bound is {bound} ms",
             self.describe_stall(party, wait.position)
         );
         Err(Failure { story: self.troubled_replicas(), ..Failure::new(ADVANCES, what) })
@@ -233,7 +273,7 @@ impl World {
             Party::Marker(log, producer) => {
                 format!("{} lacks the marker of producer {producer}", name(log))
             }
-            Party::Cleaner(node) => {
+            Party::Cleaner(node) | Party::SlowCleaner(node) => {
                 let logs = logs::dirty_logs(&self.nodes[*node as usize]).map(|p| name(&p.log));
                 format!("node {node} compacts nothing of {:?}", logs.collect::<Vec<_>>())
             }
@@ -302,14 +342,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_three_tries_without_a_cause_prove_a_stall() {
+    fn only_three_tries_in_a_calm_world_prove_a_stall() {
         let proven = |times: &[Nanos]| {
             let mut tries = Tries::default();
             times.iter().for_each(|at| tries.add(*at));
             Wait { position: 0, since: 10, charged: 90, bound: 50, tries }.proven(100)
         };
         assert_eq!(proven(&[20, 90]), 0);
-        assert_eq!(proven(&[5, 20, 90]), 0, "the first try had a cause");
+        assert_eq!(proven(&[5, 20, 90]), 0, "the first try was before the calm");
         assert_eq!(proven(&[5, 20, 30, 90]), 80);
         assert_eq!(proven(&[20, 21, 22]), 12, "a client that stops trying is not stalled");
     }

@@ -1,6 +1,5 @@
 //! Share groups that fetch in vain, although a partition has new records and nobody holds a lock.
 
-use super::delays::Access;
 use super::tap::{Exchange, Tap};
 use super::{IDLE, Party, Survey, Tries};
 use crate::heap::{MS, Nanos};
@@ -121,8 +120,8 @@ impl Queues {
     }
 
     pub fn survey(&mut self, survey: &mut Survey<'_>, taps: &BTreeMap<ConnId, Tap>) {
-        let (world, delays, now) = (survey.world, survey.delays, survey.world.now);
-        let (ledger, Some(metadata)) = (&world.ledger, delays.metadata(world)) else { return };
+        let (world, calm, now) = (survey.world, survey.calm, survey.world.now);
+        let (ledger, metadata) = (&world.ledger, calm.metadata);
         for ((name, place), queue) in &mut self.0 {
             let Some(topic) = metadata.topic_by_id(place.0) else { continue };
             let Some(log) = topic.partition(place.1).map(|partition| partition.log) else {
@@ -148,27 +147,17 @@ impl Queues {
                     && now <= session.locked_at + ledger.latest(settings.lock_ms)
                     && session.held.iter().any(|(of, _)| of == place)
             };
-            let allowance = || {
-                let may_have_skipped = group.met_defaults
-                    || group.may_be_reset(&topic.name, (0, now))
-                    || ledger.groups.are_swept
-                    || ledger.is_share_damaged(name, &topic.name, place.1);
-                let lacks_queue = settings.queue.is_some() && !group.has_queue;
-                if may_have_skipped || lacks_queue || taps.values().any(|tap| holds(&tap.shares)) {
-                    return None;
-                }
-                // Dead letters are produced.
-                let access = if settings.queue.is_some() { Access::Produce } else { Access::Serve };
-                let allowance = delays.all_logs(world, access)?.and(delays.store(world)?);
-                Some(allowance.plus(settings.pause_ms_max() * MS))
-            };
-            let party = Party::Queue(name.clone(), log);
-            survey.note(
-                party,
-                queue.acquisitions ^ (queue.next as u64) << 24,
-                allowance(),
-                queue.misses,
-            );
+            let may_have_skipped = group.met_defaults
+                || group.may_be_reset(&topic.name, (0, now))
+                || ledger.groups.are_swept
+                || ledger.is_share_damaged(name, &topic.name, place.1);
+            let lacks_queue = settings.queue.is_some() && !(group.has_queue && calm.is_writable);
+            let is_locked = taps.values().any(|tap| holds(&tap.shares));
+            if calm.is_lossless && !(may_have_skipped || lacks_queue || is_locked) {
+                let position = queue.acquisitions ^ (queue.next as u64) << 24;
+                let pause = settings.pause_ms_max() * MS;
+                survey.note(Party::Queue(name.clone(), log), position, pause, queue.misses);
+            }
         }
     }
 }

@@ -95,7 +95,7 @@ impl World {
             return Ok(());
         }
         let client = self.links.find(conn).and_then(|link| link.client);
-        let (mut state, mut is_due) = (std::mem::take(&mut self.advances), false);
+        let mut state = std::mem::take(&mut self.advances);
         let tap = state.taps.get_mut(&conn).expect("just seen");
         tap.splitter.push(BytesMut::from(bytes));
         // The client reports a malformed response.
@@ -105,16 +105,16 @@ impl World {
             // Those before it had `acks=0`.
             let request = tap.pending.drain(..=index).next_back().expect("just found");
             let exchange = Exchange { request: &request, response: frame.freeze() };
-            is_due |= tap.fetches.on_exchange(self, &exchange);
+            tap.fetches.on_exchange(self, &exchange)?;
             state.queues.on_exchange(self, &mut tap.shares, &exchange);
-            is_due |= state.groups.on_exchange(self.now, &exchange);
+            state.groups.on_exchange(self.now, &exchange)?;
             state.logs.on_exchange(&exchange);
             if let Some(client) = client {
                 state.clients.on_response(client, request);
             }
         }
         self.advances = state;
-        if is_due { self.look_at_advances() } else { Ok(()) }
+        Ok(())
     }
 }
 

@@ -131,30 +131,15 @@ impl World {
         if !self.scenario.cluster || members.len() < 3 || !is_chosen {
             return Ok(());
         }
-        let (mut fork, victim) = (self.clone(), *chance.pick(&members));
-        match fork.idle_without(victim) {
-            Err(failure) if failure.check == COSTS => {
-                *self = fork;
-                Err(failure)
-            }
-            // The ledger knows no cause of this outage, so other verdicts do not count.
-            result => {
-                self.looks.entry(COSTS).or_default().excuses(result.is_err());
-                Ok(())
-            }
-        }
+        let victim = *chance.pick(&members);
+        self.in_fork(|fork| fork.idle_without(victim))
     }
 
     fn idle_without(&mut self, victim: u32) -> Result<(), Failure> {
         self.tell(Actor::World, || format!("node {victim} stops for good, and clients then leave"));
-        self.watch_advances(false);
         self.ledger.fleet.operator = Some(u32::MAX); // its restarts would be further faults
         self.down(victim, Death::Kill);
-        for id in 0..self.clients.len() {
-            self.clients[id].making = true;
-            self.wake_client(id as u32, self.now + 1);
-        }
-        self.pause(DEGRADED_LOAD)?;
+        self.advance_under_load(DEGRADED_LOAD)?;
         self.lively = false;
         let links: Vec<_> = self.links.iter().map(|l| (l.conn, l.held_by_client)).collect();
         for (conn, is_held) in links {
