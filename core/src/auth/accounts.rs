@@ -208,11 +208,9 @@ impl Accounts {
             Exchange::New(Mechanism::Scram(hash)) => {
                 let hash = *hash;
                 let Ok(greeting) = Greeting::read(token) else { return NO_SCRAM };
-                let of_listener = (listener, hash, greeting.user.clone());
-                let given = self.credentials.get(&of_listener);
                 let known = match greeting.has_token {
                     true => self.token(metadata, &greeting.user, hash, now).map(|(_, known)| known),
-                    false => given.or_else(|| metadata.credential(&greeting.user, hash)),
+                    false => self.credential(metadata, listener, &greeting.user, hash),
                 };
                 let known = known.cloned();
                 let nobody = || Credential::of_nobody(hash, &self.secret, &greeting.user);
@@ -237,6 +235,12 @@ impl Accounts {
                     }
                 }
                 Ok(Some(word)) => {
+                    // So may the password.
+                    let current =
+                        self.credential(metadata, listener, challenge.user(), challenge.hash());
+                    if current != Some(challenge.credential()) {
+                        return wrong(challenge.user());
+                    }
                     let (user, word) = (challenge.user().to_owned(), word.into());
                     Verdict::Known { user, word, until: None }
                 }
@@ -251,6 +255,18 @@ impl Accounts {
                 Err(Malformed) => NO_SCRAM,
             },
         }
+    }
+
+    /// A user's SCRAM credential. The listener's overrides a stored one.
+    fn credential<'a>(
+        &'a self,
+        metadata: &'a Metadata,
+        listener: ListenerId,
+        user: &str,
+        hash: Hash,
+    ) -> Option<&'a Credential> {
+        let configured = self.credentials.get(&(listener, hash, user.to_owned()));
+        configured.or_else(|| metadata.credential(user, hash))
     }
 
     /// A delegation token that is valid now, and its credential.

@@ -148,6 +148,7 @@ impl Login {
     fn authenticated(
         &mut self,
         ctx: &mut ClientContext<'_>,
+        asked: &Asked,
         response: SaslAuthenticateResponse,
     ) -> Result<Outcome, Failure> {
         if self.is_scram && self.stage == Stage::First && response.error_code == 0 {
@@ -159,7 +160,10 @@ impl Login {
             _ => "",
         };
         let possible = || ctx.ledger.configs.within((ACCESS, PASSWORD), self.began_ms, ctx.wall_ms);
-        let may_pass = !self.is_wrong && (!self.is_scram || possible().any(|p| p == Some(used)));
+        // The password must still be valid when its proof is sent.
+        let current =
+            || ctx.ledger.configs.within((ACCESS, PASSWORD), ctx.asked_ms(asked), ctx.wall_ms);
+        let may_pass = !self.is_wrong && (!self.is_scram || current().any(|p| p == Some(used)));
         let may_fail = self.is_wrong || self.is_scram && possible().any(|p| p != Some(used));
         match response.error_code {
             0 if may_pass && response.session_lifetime_ms == SESSION_MS as i64 => {
@@ -259,7 +263,7 @@ impl Load for Login {
                     code => Err(wrong(format!("SaslHandshake returned error {code}"))),
                 }
             }
-            _ => self.authenticated(ctx, wire::decoded(body, asked.version)?),
+            _ => self.authenticated(ctx, asked, wire::decoded(body, asked.version)?),
         }
     }
 

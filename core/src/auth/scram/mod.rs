@@ -244,6 +244,11 @@ impl Challenge {
         self.greeting.has_token
     }
 
+    /// The credential against which the proof is checked.
+    pub(super) fn credential(&self) -> &Credential {
+        &self.credential
+    }
+
     /// Who is to prove it.
     pub fn user(&self) -> &str {
         &self.greeting.user

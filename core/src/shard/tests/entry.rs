@@ -3,15 +3,16 @@
 
 use super::{CONN, Rig, frame, opened};
 use crate::auth::Principal;
+use crate::auth::accounts::{Exchange, Mechanism, Verdict};
 use crate::auth::scram::client::Client;
 use crate::auth::scram::{Hash, ITERATIONS_MIN};
-use crate::base::ConnId;
+use crate::base::{ConnId, ListenerId};
 use crate::config::broker::BrokerConfig;
 use crate::limits::Limits;
 use crate::seam::Event;
 use crate::shard::Shard;
 use bytes::{BufMut, Bytes, BytesMut};
-use sordini_log::StorageConfig;
+use sordini_log::{StorageConfig, Wall};
 use sordini_wire::message::alter_user_scram_credentials::*;
 use sordini_wire::message::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use sordini_wire::message::create_delegation_token::*;
@@ -264,4 +265,34 @@ fn a_storm_of_logins_is_spread_over_turns_in_the_order_of_arrival() {
     }
     assert_eq!(turns, Vec::from_iter(conns.chunks(128)));
     assert!(conns.iter().all(|conn| rig.shard.sessions[conn].entry.proof.is_some()));
+}
+
+#[test]
+fn a_password_that_is_changed_after_the_challenge_no_longer_logs_in() {
+    let mut rig = asking(&[]);
+    assert_eq!(prove(&mut rig, "alice", "wonder"), Some(0));
+    let [old, new] = ["old", "new"].map(|password| {
+        let upsertions = vec![ScramCredentialUpsertion {
+            name: "bob".into(),
+            mechanism: 1,
+            iterations: ITERATIONS_MIN as i32,
+            salt: Bytes::from_static(b"salt"),
+            salted_password: Hash::Sha256.salted(password, b"salt", ITERATIONS_MIN).into(),
+            ..Default::default()
+        }];
+        let request = AlterUserScramCredentialsRequest { upsertions, ..Default::default() };
+        let _: AlterUserScramCredentialsResponse = rig.ask(&request, 0);
+        crate::metadata::Metadata::clone(rig.shard.node().metadata())
+    });
+    let (node, client) = (rig.shard.node(), Client::new(Hash::Sha256, "bob", "old", "nonce"));
+    let listener = (ListenerId(0), node.config().sasl(ListenerId(0)).expect("it has SASL"));
+    for (later, is_known) in [(&old, true), (&new, false)] {
+        let mut accounts = node.accounts().clone();
+        let mut exchange = Exchange::New(Mechanism::Scram(Hash::Sha256));
+        accounts.judge(Wall(0), listener, &mut exchange, client.greeting().as_bytes(), &old);
+        let Exchange::Challenged(challenge) = &exchange else { panic!("{exchange:?}") };
+        let (proof, _) = client.prove(challenge.message()).expect("a challenge");
+        let verdict = accounts.judge(Wall(0), listener, &mut exchange, proof.as_bytes(), later);
+        assert_eq!(matches!(verdict, Verdict::Known { .. }), is_known);
+    }
 }
