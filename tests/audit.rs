@@ -6,11 +6,16 @@ use crate::cluster::PROGRAM;
 use crate::http;
 use crate::nodes::{Layout, together};
 use crate::ports::reserve;
-use crate::process::until;
+use crate::process::{DEADLINE, until};
 use crate::shell::{Shell, scratch, sordini, text};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
+use sordini_client::admin::mirror::{self, MirrorCommand};
+use sordini_client::{ClientConfig, Cluster, ErrorCode, Security};
+use sordini_wire::message::alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
+};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -127,6 +132,24 @@ fn a_secured_cluster_with_a_node_down_reports_each_event_once() {
         assert!(!lines.contains("s3cret") && !lines.contains("forged"));
         let deletion = lines.lines().find(|l| l.contains("\"deleted\"") && l.contains("orders"));
         assert!(deletion.unwrap().contains(r#""http":"127.0.0.1""#));
+    }
+
+    ok("admin", "acl add eve all --cluster");
+    let client = |user: &str| {
+        let security = Security::read(&dir.path().join(user)).unwrap();
+        let config = ClientConfig { security, timeout: DEADLINE, ..Default::default() };
+        Cluster::connect(&layout.listen(2).parse().unwrap(), config).unwrap()
+    };
+    let fence = MirrorCommand::Fence { topics: vec![TOPIC.into()], by: "x".into(), attempt: 1 };
+    let refusal = mirror::command(&mut client("eve"), &fence, None).unwrap_err();
+    assert!(format!("{refusal:#}").contains("is internal"), "{refusal:#}");
+    let partitions = vec![ReassignablePartition { replicas: Some(vec![2]), ..Default::default() }];
+    let topics = vec![ReassignableTopic { name: TOPIC.into(), partitions, ..Default::default() }];
+    let shrink = AlterPartitionReassignmentsRequest { topics, ..Default::default() };
+    for (user, code) in [("eve", ErrorCode::TOPIC_AUTHORIZATION_FAILED), ("admin", ErrorCode::NONE)]
+    {
+        let response = client(user).call_controller(&shrink).unwrap();
+        assert_eq!(response.responses[0].partitions[0].error_code, code.0, "{user}");
     }
     drop(second);
 }

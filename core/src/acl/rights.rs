@@ -115,6 +115,15 @@ impl<'a> Rights<'a> {
         self.0.is_some_and(|all| all.authorizer.super_users.contains(all.asker.principal))
     }
 
+    /// For an operation on the cluster that would weaken the audit topic, which no ACL permits.
+    pub(crate) fn may_alter_audit_topic(&self) -> bool {
+        let is_allowed = !self.are_checked() || self.is_super_user();
+        if let Some(denials) = self.0.and_then(|all| all.asker.denials).filter(|_| !is_allowed) {
+            denials.note(Operation::Alter, Kind::Topic, crate::audit::TOPIC);
+        }
+        is_allowed
+    }
+
     /// The same as [`Self::may`] with the cluster.
     pub fn may_cluster(&self, operation: Operation) -> bool {
         self.may(operation, Kind::Cluster, CLUSTER)

@@ -2,9 +2,12 @@
 //!
 //! 1: the number of replicas may be told to stay (KIP-860). The answer says that the move was
 //! decided; ListPartitionReassignments says how long it goes on.
+//!
+//! Only a super user reduces the audit topic's replicas (TOPIC_AUTHORIZATION_FAILED).
 
 use super::refusal::Refusal;
 use crate::acl::Operation;
+use crate::audit;
 use crate::metadata::draft::Admin;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::alter_partition_reassignments::{
@@ -74,6 +77,11 @@ fn move_one(
         partition.ok_or_else(|| unknown(format!("Unable to find partition {name}:{index}.")))?;
     let (id, moves) = (topic.id, !partition.target.is_empty());
     let now = if moves { partition.target.len() } else { partition.replicas.len() };
+    let then = asked.replicas.as_ref().map_or(partition.replicas.len(), Vec::len);
+    if name == audit::TOPIC && then < now && !admin.rights().may_alter_audit_topic() {
+        let why = format!("only a super user can reduce the replicas of {name}");
+        return Err(Refusal::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, why));
+    }
     let Some(nodes) = &asked.replicas else {
         if !moves {
             return Err(Refusal::new(NOT_MOVING, NOT_MOVING.message()));

@@ -270,7 +270,7 @@ apis! {
     }
     30 CreateAcls in create_acls, versions 1..=3 {
         acls: [Alter Cluster],
-        errors: [31, 42, 44, 54],
+        errors: [31, 35, 42, 44, 54],
         secrets: none,
         no_workload: RECORDED,
         serve: changed(|a, r, _| create_acls::answer(a, r)),
@@ -377,7 +377,7 @@ apis! {
     }
     45 AlterPartitionReassignments in alter_partition_reassignments, versions 0..=1 {
         acls: [Alter Cluster],
-        errors: [3, 7, 31, 38, 39, 41, 42, 44, 85],
+        errors: [3, 7, 29, 31, 38, 39, 41, 42, 44, 85],
         secrets: none,
         no_workload: FOR_OPERATORS,
         serve: changed_in_time(|a, r, _| alter_partition_reassignments::answer(a, r), |r| r.timeout_ms),

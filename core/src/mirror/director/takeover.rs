@@ -15,7 +15,8 @@ const CLUSTER_ID_BYTES_MAX: usize = 255;
 
 fn find_topic<'a>(metadata: &'a Metadata, name: &str) -> Result<&'a Topic, String> {
     check_name(name).map_err(|why| why.to_string())?;
-    let topic = metadata.topic(name).filter(|topic| !topic.internal());
+    let topic =
+        metadata.topic(name).filter(|topic| !topic.internal() && name != crate::audit::TOPIC);
     topic.ok_or_else(|| format!("the topic {name} does not exist, or is internal"))
 }
 
