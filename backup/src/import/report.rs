@@ -6,7 +6,7 @@ use crate::text::{count, names};
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::lookup::Lookup;
 use sordini_core::config::topic::TopicConfig;
-use sordini_core::metadata::Metadata;
+use sordini_core::metadata::{FeatureLevel, Metadata};
 use sordini_core::partition::retention::{SegmentFacts, expired};
 use sordini_log::{Offset, Segment, Wall};
 use sordini_wire::batch::Marker;
@@ -48,7 +48,23 @@ pub fn findings(
             count(acls, "ACL")
         ));
     }
+    review_acls(metadata, notes);
     deletions
+}
+
+/// Names the ACLs that may act differently than in the source.
+fn review_acls(metadata: &Metadata, notes: &mut Vec<String>) {
+    for acl in metadata.acls().iter() {
+        if let Some(flaw) = acl.flaw(metadata.feature_level()) {
+            notes.push(format!("the ACL `{acl}` matches no request: {flaw}"));
+        } else if acl.flaw(FeatureLevel::BASE).is_some() {
+            notes.push(format!(
+                "the ACL `{acl}` applies here; Kafka before 4.4 and feature levels below {} ignore \
+                 subnets",
+                FeatureLevel::ACL_SUBNETS
+            ));
+        }
+    }
 }
 
 fn partition(job: &Job<'_>, moved: &Moved, topic: &TopicConfig, notes: &mut Vec<String>) {

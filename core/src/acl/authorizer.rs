@@ -6,7 +6,7 @@
 //! also see it.
 
 use super::rights::{Asks, Denials};
-use super::{ANY, Acls, EVERYBODY, Grant, Kind, Operation};
+use super::{ANY, Acls, EVERYBODY, Grant, Grants, Kind, Operation};
 use crate::audit;
 use crate::auth::Principal;
 use std::collections::BTreeSet;
@@ -68,13 +68,13 @@ fn implies(granted: Operation, asked: Operation) -> bool {
 }
 
 /// Whether this grant decides: true allows, false denies.
-fn says(grant: &Grant, host: Option<IpAddr>, operation: Operation) -> Option<bool> {
+fn says(grant: &Grant, operation: Operation) -> Option<bool> {
     let speaks = match grant.allows {
         true => implies(grant.operation, operation),
         // To deny reading is not to deny seeing.
         false => grant.operation == operation || grant.operation == Operation::Every,
     };
-    (speaks && grant.is_from(host)).then_some(grant.allows)
+    speaks.then_some(grant.allows)
 }
 
 impl Authorizer {
@@ -110,12 +110,11 @@ impl Authorizer {
         if is_audit && !reads.contains(&operation) {
             return Some(false);
         }
-        let host = asker.host.map(|host| host.to_canonical());
         let lists = [asker.principal, &EVERYBODY].into_iter().filter_map(|who| acls.of.get(who));
-        let grants = lists.flat_map(|patterns| patterns.covering(kind, name)).flatten();
+        let grants = lists.flat_map(|patterns| patterns.covering(kind, name));
         let mut is_allowed = false;
-        for grant in grants {
-            match says(grant, host, operation) {
+        for grant in grants.flat_map(|grants| acls.applying(grants, asker.host)) {
+            match says(grant, operation) {
                 Some(false) => return Some(false),
                 Some(true) => is_allowed = true,
                 None => {}
@@ -137,14 +136,13 @@ impl Authorizer {
         if self.allows(acls, asker, operation, kind, "hardcode") {
             return true;
         }
-        let host = asker.host.map(|host| host.to_canonical());
         let lists: Vec<_> =
             [asker.principal, &EVERYBODY].into_iter().filter_map(|who| acls.of.get(who)).collect();
-        let has = |grants: &sordini_btree::BTreeSet<Grant>, allows: bool| {
+        let has = |grants: &Grants, allows: bool| {
             let of = |grant: &&Grant| {
                 grant.operation == operation || grant.operation == Operation::Every
             };
-            grants.iter().filter(of).any(|grant| grant.allows == allows && grant.is_from(host))
+            acls.applying(grants, asker.host).filter(of).any(|grant| grant.allows == allows)
         };
         let is_denied = |name: &str, is_prefix: bool| {
             lists.iter().any(|patterns| {

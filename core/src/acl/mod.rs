@@ -7,6 +7,9 @@
 
 pub mod authorizer;
 pub mod filter;
+mod flaw;
+mod host;
+pub(crate) mod index;
 mod patterns;
 pub mod rights;
 
@@ -14,11 +17,15 @@ pub mod rights;
 mod tests;
 
 use crate::auth::Principal;
+use crate::metadata::FeatureLevel;
 pub use authorizer::{Asker, Authorizer};
+pub use flaw::Flaw;
+use host::Host;
 use patterns::Patterns;
 pub use rights::{Asks, Denials, Rights};
-use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_btree::BTreeMap;
 use sordini_wire::primitive::Str;
+use std::fmt;
 use std::net::IpAddr;
 
 macro_rules! numbered {
@@ -144,7 +151,7 @@ pub struct Pattern {
 /// What an entry says of its pattern.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Grant {
-    /// From which address; [`ANY`] is every one.
+    /// From which address or subnet; [`ANY`] is every one.
     pub host: String,
     /// What may or may not be done.
     pub operation: Operation,
@@ -163,32 +170,99 @@ pub struct Acl {
     pub grant: Grant,
 }
 
-impl Grant {
-    fn is_from(&self, host: Option<IpAddr>) -> bool {
-        let is_same = |host: IpAddr| {
-            self.host.parse().is_ok_and(|own: IpAddr| own.to_canonical() == host.to_canonical())
-        };
-        self.host == ANY || host.is_some_and(is_same)
+impl Pattern {
+    /// The literal pattern of a topic.
+    pub fn topic(name: &str) -> Pattern {
+        Pattern { kind: Kind::Topic, is_prefix: false, name: name.into() }
+    }
+
+    /// The prefix of all its names, which is empty for the wildcard; `None` if it has only one.
+    pub fn prefix(&self) -> Option<&str> {
+        if self.is_prefix { Some(&self.name) } else { (self.name == ANY).then_some("") }
+    }
+
+    /// Whether it applies to a resource.
+    pub fn covers(&self, kind: Kind, name: &str) -> bool {
+        self.kind == kind && self.prefix().map_or(self.name == name, |one| name.starts_with(one))
     }
 }
+
+impl Acl {
+    /// The same entry for another resource.
+    pub fn on(&self, pattern: Pattern) -> Acl {
+        Acl { principal: self.principal.clone(), pattern, grant: self.grant.clone() }
+    }
+
+    /// Its topic, if it denies Write to everyone, as a mirror's fence does.
+    pub fn fenced_topic(&self) -> Option<&str> {
+        self.topic_for_everyone(Operation::Write, false)
+    }
+
+    /// Its topic, if it allows everything to everyone, as the second entry of a fence does.
+    pub fn opened_topic(&self) -> Option<&str> {
+        self.topic_for_everyone(Operation::Every, true)
+    }
+
+    fn topic_for_everyone(&self, operation: Operation, allows: bool) -> Option<&str> {
+        let Acl { principal, pattern, grant } = self;
+        let is_it = (pattern.kind, pattern.is_prefix) == (Kind::Topic, false)
+            && (grant.operation, grant.allows, grant.host.as_str()) == (operation, allows, ANY)
+            && *principal == EVERYBODY;
+        is_it.then_some(&pattern.name)
+    }
+}
+
+/// For example, `deny User:app read on topic "orders" from 10.0.0.0/8`.
+impl fmt::Display for Acl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Acl { principal, pattern, grant } = self;
+        let verb = if grant.allows { "allow" } else { "deny" };
+        let prefix = if pattern.is_prefix { " prefix" } else { "" };
+        let (operation, kind) = (grant.operation.word(), pattern.kind.word());
+        write!(f, "{verb} {principal} {operation} on {kind}{prefix} {:?}", pattern.name)?;
+        if grant.host == ANY { Ok(()) } else { write!(f, " from {}", grant.host) }
+    }
+}
+
+/// The grants of one principal and pattern, each with its parsed host.
+type Grants = BTreeMap<Grant, Host>;
 
 /// All entries, each once.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Acls {
     /// What is said of each principal; one of whom nothing is said is absent.
-    of: BTreeMap<Principal, Patterns<BTreeSet<Grant>>>,
+    of: BTreeMap<Principal, Patterns<Grants>>,
     /// How many entries speak of each pattern.
     about: Patterns<usize>,
+    /// Earlier releases store subnets but ignore them, and all nodes must decide alike.
+    has_subnets: bool,
 }
 
 impl Acls {
+    /// Follows the cluster's feature level.
+    pub(crate) fn set_level(&mut self, level: FeatureLevel) {
+        self.has_subnets = level >= FeatureLevel::ACL_SUBNETS;
+    }
+
+    /// The grants that apply to a client. An unknown address escapes no deny entry.
+    fn applying<'a>(
+        &self,
+        grants: &'a Grants,
+        client: Option<IpAddr>,
+    ) -> impl Iterator<Item = &'a Grant> {
+        grants.iter().filter_map(move |(grant, host)| {
+            host.matches(client, self.has_subnets).unwrap_or(!grant.allows).then_some(grant)
+        })
+    }
+
     /// Adds an entry; false if it is there.
     pub fn add(&mut self, acl: &Acl) -> bool {
         let patterns = match self.of.get_mut(&acl.principal) {
             Some(patterns) => patterns,
             None => self.of.entry(acl.principal.clone()).or_default(),
         };
-        let is_new = patterns.entry(&acl.pattern).insert(acl.grant.clone());
+        let host = Host::parse(&acl.grant.host);
+        let is_new = patterns.entry(&acl.pattern).insert(acl.grant.clone(), host).is_none();
         if is_new {
             *self.about.entry(&acl.pattern) += 1;
         }
@@ -199,7 +273,7 @@ impl Acls {
     pub fn remove(&mut self, acl: &Acl) -> bool {
         let Some(patterns) = self.of.get_mut(&acl.principal) else { return false };
         let Some(grants) = patterns.get_mut(&acl.pattern) else { return false };
-        if !grants.remove(&acl.grant) {
+        if grants.remove(&acl.grant).is_none() {
             return false;
         }
         if grants.is_empty() {
@@ -219,14 +293,14 @@ impl Acls {
     /// Whether an entry is there.
     pub fn contains(&self, acl: &Acl) -> bool {
         let grants = self.of.get(&acl.principal).and_then(|patterns| patterns.get(&acl.pattern));
-        grants.is_some_and(|grants| grants.contains(&acl.grant))
+        grants.is_some_and(|grants| grants.contains_key(&acl.grant))
     }
 
     /// All entries, in an order that only depends on what they say.
     pub fn iter(&self) -> impl Iterator<Item = Acl> {
         self.of.iter().flat_map(|(principal, patterns)| {
             patterns.iter().flat_map(move |(pattern, grants)| {
-                grants.iter().map(move |grant| Acl {
+                grants.keys().map(move |grant| Acl {
                     principal: principal.clone(),
                     pattern: pattern.clone(),
                     grant: grant.clone(),

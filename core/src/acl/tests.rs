@@ -81,6 +81,60 @@ fn an_entry_may_speak_of_one_address() {
     }
 }
 
+fn from_host(host: &str, allows: bool) -> Acl {
+    let mut entry = acl("User:alice", "a", Read, allows);
+    entry.grant.host = host.into();
+    entry
+}
+
+fn reads_from(entries: &[Acl], client: &str, level: u16) -> bool {
+    let (mut acls, alice) = (Acls::default(), Principal::user("alice"));
+    entries.iter().for_each(|entry| assert!(acls.add(entry)));
+    acls.set_level(FeatureLevel(level));
+    let asker = Asker { host: client.parse().ok(), ..asker(&alice) };
+    let may = Authorizer::default().allows(&acls, asker, Read, Kind::Topic, "a");
+    assert_eq!(may, Authorizer::default().allows_some(&acls, asker, Read, Kind::Topic));
+    may
+}
+
+#[test]
+fn subnets_match_from_their_feature_level_and_an_unknown_address_gains_nothing() {
+    for (host, inside, outside) in [
+        ("10.1.0.0/16", "10.1.0.0", "10.0.255.255"),
+        ("10.1.2.3/16", "10.1.255.255", "10.2.0.0"),
+        ("10.1.2.3/32", "::ffff:10.1.2.3", "10.1.2.2"),
+        ("0.0.0.0/0", "255.255.255.255", "::1"),
+        ("::/0", "::1", "::ffff:10.0.0.1"),
+        ("2001:DB8::/33", "2001:db8:7fff::1", "2001:db8:8000::"),
+        ("::ffff:10.0.0.0/104", "10.9.9.9", "11.0.0.0"),
+        ("2001:0DB8:0:0:0:0:0:1", "2001:db8::1", "2001:db8::2"),
+    ] {
+        let allow = [from_host(host, true)];
+        let deny = [from_host(ANY, true), from_host(host, false)];
+        let both =
+            |client, level| (reads_from(&allow, client, level), reads_from(&deny, client, level));
+        assert_eq!(both(inside, 5), (true, false), "{host}");
+        assert_eq!(both(outside, 5), (false, true), "{host}");
+        assert_eq!(both("unknown", 5), (false, false), "{host}");
+        assert_eq!(both(inside, 4), (!host.contains('/'), host.contains('/')), "{host}");
+    }
+}
+
+#[test]
+fn a_deny_entry_that_cannot_apply_is_refused() {
+    let refusal = |entry: Acl| entry.refusal(FeatureLevel::ACL_SUBNETS);
+    for host in ["gateway", "10.*", "10.0.0.0/33", "::/129", "010.0.0.0/8", "fe80::1%eth0", " ::1"]
+    {
+        assert_eq!(refusal(from_host(host, false)), Some(Flaw::Host), "{host}");
+        assert_eq!(refusal(from_host(host, true)).is_some(), host.contains('/'), "{host}");
+    }
+    assert_eq!(refusal(acl("user:alice", "a", Read, false)), Some(Flaw::Principal));
+    for name in ["orders.*", "*+"] {
+        assert_eq!(refusal(acl("User:alice", name, Read, false)), Some(Flaw::TopicName));
+    }
+    assert_eq!(refusal(acl("User:*", "*", Read, false)), None);
+}
+
 #[test]
 fn super_users_may_everything_and_others_what_nobody_speaks_of_if_so_set() {
     let acls = acls(&[("User:alice", "a+", Read, true)]);

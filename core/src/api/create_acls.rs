@@ -5,15 +5,18 @@
 //! An entry that is there already succeeds. Refused per entry: a number or a principal that is
 //! none, an empty name, a cluster of another name (INVALID_REQUEST), more than one batch of the
 //! metadata holds (POLICY_VIOLATION); and everything without an authorizer (SECURITY_DISABLED).
+//! Also refused: a malformed subnet, a deny entry that matches no request (INVALID_REQUEST), and a
+//! subnet below its feature level (UNSUPPORTED_VERSION, KIP-1276).
 
 use super::describe_acls::permit;
 use super::refusal::Refusal;
 use crate::acl::filter::{allows, is_prefix};
-use crate::acl::{Acl, CLUSTER, Grant, Kind, Operation, Pattern};
+use crate::acl::{Acl, CLUSTER, Flaw, Grant, Kind, Operation, Pattern};
 use crate::auth::Principal;
 use crate::metadata::MetadataRecord;
 use crate::metadata::draft::Admin;
 use crate::metadata::settings::AlterError;
+use sordini_wire::error::ErrorCode;
 use sordini_wire::message::create_acls::{
     AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse,
 };
@@ -37,6 +40,13 @@ fn create(admin: &mut Admin<'_>, asked: &AclCreation) -> Result<(), Refusal> {
     let acl = acl(asked)?;
     if admin.metadata().acls().contains(&acl) {
         return Ok(());
+    }
+    if let Some(flaw) = acl.refusal(admin.metadata().feature_level()) {
+        let code = match flaw {
+            Flaw::Level => ErrorCode::UNSUPPORTED_VERSION,
+            _ => ErrorCode::INVALID_REQUEST,
+        };
+        return Err(Refusal::new(code, format!("the ACL would match no request: {flaw}")));
     }
     check_room(admin, &[&acl])?;
     admin.draft.put(MetadataRecord::AclAdded { acl });
@@ -75,7 +85,7 @@ pub fn acl(asked: &AclCreation) -> Result<Acl, Refusal> {
         Refusal::invalid(format!("expected a principal as User:NAME, got {:?}", asked.principal))
     })?;
     if asked.host.is_empty() {
-        return Err(Refusal::invalid("the host must be an IP address or *"));
+        return Err(Refusal::invalid(Flaw::Host.to_string()));
     }
     // It outlives the request, whose memory its names would keep.
     let principal = Principal { kind: principal.kind.detached(), name: principal.name.detached() };

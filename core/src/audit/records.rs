@@ -7,7 +7,9 @@ use crate::base::Need;
 use crate::config::table;
 use crate::metadata::internal::is_internal;
 use crate::metadata::mirrors::MirrorChange;
-use crate::metadata::{Committed, Metadata, MetadataRecord, Resource, ResourceKind, TopicId};
+use crate::metadata::{
+    Committed, FeatureLevel, Metadata, MetadataRecord, Resource, ResourceKind, TopicId,
+};
 use crate::quota::{Entity, Name};
 use sordini_btree::BTreeMap;
 use sordini_log::Offset;
@@ -64,7 +66,12 @@ pub(crate) fn changes_from(
             ConfigRemoved { resource, key } => {
                 (kind_of(resource), resource.name.clone(), format!("unset {key}"))
             }
-            AclAdded { acl } => ("acl", acl.principal.to_string(), grant("added", acl)),
+            AclAdded { acl } => {
+                let flaw = acl
+                    .flaw(FeatureLevel::ACL_SUBNETS)
+                    .map(|flaw| format!("; it matches no request: {flaw}"));
+                ("acl", acl.principal.to_string(), grant("added", acl) + &flaw.unwrap_or_default())
+            }
             AclRemoved { acl } => ("acl", acl.principal.to_string(), grant("removed", acl)),
             QuotaSet { entity, limit, amount } => {
                 ("quota", entity_name(entity), format!("set {}={}", limit.key(), amount.number()))

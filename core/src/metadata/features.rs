@@ -43,6 +43,8 @@ impl FeatureLevel {
     pub const MIRRORING: FeatureLevel = FeatureLevel(4);
     /// The topic key `deletion.protection`, which earlier releases would not obey.
     pub const DELETION_PROTECTION: FeatureLevel = FeatureLevel(5);
+    /// ACLs match subnets, which earlier releases store but ignore.
+    pub const ACL_SUBNETS: FeatureLevel = FeatureLevel(5);
     /// The highest level that this build supports. Nothing may be gated on it, because it moves.
     pub const LATEST: FeatureLevel = FeatureLevel(5);
 
@@ -137,6 +139,7 @@ impl Metadata {
             return Err(RecordError::Contradiction(what));
         }
         self.feature_level = level;
+        self.acls.set_level(level);
         Ok(())
     }
 }

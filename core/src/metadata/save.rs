@@ -241,6 +241,7 @@ impl Metadata {
         metadata.users = if version > 0 { r.users()? } else { Users::new() };
         if front >= 2 {
             metadata.feature_level = r.level()?;
+            metadata.acls.set_level(metadata.feature_level);
         }
         for _ in 0..if front >= 3 { r.u32("number of tokens")? } else { 0 } {
             let token = r.token()?;

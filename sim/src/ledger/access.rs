@@ -52,6 +52,26 @@ pub const ACLS: &[&str] = &[
     "allow bob * describe cluster literal kafka-cluster",
     "allow alice * alter cluster literal kafka-cluster",
     "deny bob * all cluster literal kafka-cluster",
+    "allow bob 127.0.0.0/8 all topic prefixed acl-",
+    "allow * 127.0.0.2/31 all group literal *",
+    "allow * ::/0 all topic literal *",
+    "allow bob localhost all transactional-id literal *",
+    "deny * 127.0.0.9/28 all topic literal acl-a",
+    "deny alice ::ffff:127.0.0.0/104 all transactional-id prefixed acl-a",
+    "deny bob 0:0:0:0:0:FFFF:7f00:1 all group literal acl-a",
+    "deny * 128.0.0.0/1 all topic prefixed acl-",
+    "deny alice localhost all topic literal *",
+    "allow alice 127.0.0.1/33 all group literal *",
+];
+
+/// The hosts in [`ACLS`] that include the simulated clients' address.
+const OWN_HOSTS: &[&str] = &[
+    "*",
+    "127.0.0.1",
+    "127.0.0.0/8",
+    "127.0.0.9/28",
+    "::ffff:127.0.0.0/104",
+    "0:0:0:0:0:FFFF:7f00:1",
 ];
 
 /// An entry of [`ACLS`].
@@ -77,6 +97,11 @@ impl Acl {
         Acl { allows, user, host, operation, kind, is_prefix, name }
     }
 
+    /// Whether every broker must refuse it: a malformed subnet, or a deny entry for a host name.
+    pub fn is_invalid(&self) -> bool {
+        self.host.ends_with("/33") || self.host == "localhost" && !self.allows
+    }
+
     /// Whether it decides about a request from the simulated clients' address.
     fn matches(&self, user: &str, (operation, kind): (&str, &str), name: &str) -> bool {
         let is_implied = match operation {
@@ -89,7 +114,7 @@ impl Acl {
             false => [name, "*"].contains(&self.name),
         };
         [user, "*"].contains(&self.user)
-            && ["127.0.0.1", "*"].contains(&self.host)
+            && OWN_HOSTS.contains(&self.host)
             && ([operation, "all"].contains(&self.operation) || self.allows && is_implied)
             && self.kind == kind
             && covers

@@ -10,6 +10,7 @@ use crate::ledger::access::{
     ACCESS, ACLS, ALICE, Acl, EXISTS, PASSWORD, PASSWORDS, QUOTA, QUOTA_RATE,
 };
 use crate::ledger::configs::Value;
+use sordini_core::metadata::FeatureLevel;
 use sordini_wire::message::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, EntityData, EntryData, OpData,
 };
@@ -41,6 +42,8 @@ pub const ROW: Row = Row {
 const SCRAM_SHA_256: i8 = 1;
 /// In each field of an ACL filter.
 const ANY: i8 = 1;
+const UNSUPPORTED_VERSION: i16 = 35;
+const INVALID_REQUEST: i16 = 42;
 const SECURITY_DISABLED: i16 = 54;
 const RESOURCE_NOT_FOUND: i16 = 91;
 
@@ -313,8 +316,25 @@ impl Load for Access {
                 (response.error_code, compare_quotas(ctx.ledger, &response, within))
             }
         };
+        let created = match act {
+            Act::Change(line, Some(EXISTS)) => Some(Acl::of(line)),
+            _ => None,
+        };
+        let is_invalid = created.is_some_and(|acl| acl.is_invalid());
+        let is_subnet = created.is_some_and(|acl| acl.host.contains('/'));
+        let (releases, level) = (&ctx.ledger.releases, FeatureLevel::ACL_SUBNETS);
         let outcome = match code {
+            0 if is_invalid || is_subnet && releases.drafted < level => {
+                return Err(Failure::new(
+                    "legal_answers",
+                    format!("{act:?} cannot apply, but was accepted"),
+                ));
+            }
             0 => compared.map(|()| Outcome::Success)?,
+            INVALID_REQUEST if is_invalid => Outcome::Refused(code),
+            UNSUPPORTED_VERSION if is_subnet && releases.may_lack(level, asked.at) => {
+                Outcome::Refused(code)
+            }
             SECURITY_DISABLED if !ctx.ledger.checks_rights => Outcome::Refused(code),
             RESOURCE_NOT_FOUND if matches!(act, Act::Change(PASSWORD, None)) => {
                 Outcome::Refused(code)

@@ -9,11 +9,10 @@ use crate::request::ApiRequest;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sordini_client::check_code;
-use sordini_core::acl::ANY;
+use sordini_core::acl::Grant;
 use sordini_core::acl::filter::{pattern_code, permission_code};
 use sordini_wire::message::create_acls::{AclCreation, CreateAclsRequest};
 use sordini_wire::message::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
-use std::net::IpAddr;
 
 /// ACLs that differ only in their operation, in the words of the list.
 #[derive(Deserialize)]
@@ -58,9 +57,11 @@ impl Acls {
 /// Adds an ACL for each operation.
 pub fn add(survey: &Survey, request: &ApiRequest) -> Result<Value, ApiError> {
     let acls: Acls = request.body()?;
-    if acls.host != ANY && acls.host.parse::<IpAddr>().is_err() {
-        let why =
-            format!("the host {:?} would match no client; give an IP address or *", acls.host);
+    if !Grant::is_host(&acls.host) {
+        let why = format!(
+            "the host {:?} would match no client; give an IP address, a subnet or *",
+            acls.host
+        );
         return Err(ApiError::new(400, why));
     }
     let request = CreateAclsRequest { creations: acls.entries()?, ..Default::default() };
