@@ -4,12 +4,17 @@
 //!
 //! Refused: a filter that leaves one of its numbers open (INVALID_REQUEST), and everything where no
 //! authorizer is set (SECURITY_DISABLED).
+//!
+//! A mirror sends its cluster's ID in a tagged field. The entries that this cluster keeps copying
+//! from there come back with the same field, so that mirrors in both directions do not echo them.
 
 use super::refusal::Refusal;
 use crate::acl::filter::{Filter, pattern_code, permission_code};
 use crate::acl::{Acl, Operation, Pattern};
+use crate::base::mirror::{from_tags, to_tags};
+use crate::metadata::Metadata;
 use crate::metadata::draft::Admin;
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_acls::{
     AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
@@ -19,16 +24,29 @@ use sordini_wire::primitive::Str;
 /// The answer to a request.
 pub fn answer(admin: &Admin<'_>, request: &DescribeAclsRequest) -> DescribeAclsResponse {
     match found(admin, request) {
-        Ok(found) => DescribeAclsResponse {
-            resources: found.into_iter().map(resource).collect(),
-            ..DescribeAclsResponse::default()
-        },
+        Ok(found) => {
+            let echoes = echoes(admin.metadata(), request);
+            let resources = found.into_iter().map(|one| resource(one, &echoes)).collect();
+            DescribeAclsResponse { resources, ..DescribeAclsResponse::default() }
+        }
         Err(why) => DescribeAclsResponse {
             error_code: why.code.0,
             error_message: why.text(),
             ..DescribeAclsResponse::default()
         },
     }
+}
+
+/// The entries that unfinished mirrors have copied from the requester's cluster.
+fn echoes<'a>(metadata: &'a Metadata, request: &DescribeAclsRequest) -> BTreeSet<&'a Acl> {
+    let Some(id) = from_tags::<String>(&request.unknown_tags) else { return BTreeSet::new() };
+    let state = metadata.mirrors();
+    let has_copies = |name: &str| metadata.mirrored(name).any(|(_, entry)| entry.phase.is_copy());
+    let mirrors = state.mirrors.iter().filter(|(name, mirror)| {
+        mirror.cluster_id.as_ref() == Some(&id) && (!mirror.is_paused || has_copies(name))
+    });
+    let names = Vec::from_iter(mirrors.map(|(name, _)| name));
+    state.acls.iter().filter(|(name, _)| names.contains(&name)).map(|(_, acl)| acl).collect()
 }
 
 fn found(
@@ -65,13 +83,13 @@ pub fn permit(admin: &Admin<'_>, operation: Operation) -> Result<(), Refusal> {
     }
 }
 
-fn resource((pattern, acls): (Pattern, Vec<Acl>)) -> DescribeAclsResource {
-    let acl = |Acl { principal, grant, .. }: Acl| AclDescription {
-        principal: principal.to_string().into(),
-        host: grant.host.into(),
-        operation: grant.operation as i8,
-        permission_type: permission_code(grant.allows),
-        ..AclDescription::default()
+fn resource((pattern, acls): (Pattern, Vec<Acl>), echoes: &BTreeSet<&Acl>) -> DescribeAclsResource {
+    let acl = |acl: Acl| AclDescription {
+        unknown_tags: if echoes.contains(&&acl) { to_tags(&true) } else { Default::default() },
+        principal: acl.principal.to_string().into(),
+        host: acl.grant.host.into(),
+        operation: acl.grant.operation as i8,
+        permission_type: permission_code(acl.grant.allows),
     };
     DescribeAclsResource {
         resource_type: pattern.kind as i8,

@@ -6,12 +6,14 @@
 //!
 //! | file | what |
 //! |---|---|
+//! | `acls` | Kafka's ACLs, without which no copy may exist |
 //! | `calls` | connections to either cluster, the link's outages, and the adapter of the mirrors |
 //! | `kafka` | a Kafka with lagging high watermarks and ACLs, lone markers and lost tails |
 //! | `client`, `workload` | the requests of clients; producers and groups |
 //! | `operator` | commands, remedies and cut-overs |
 //! | `history`, `audit` | what clients were told; the comparison of both clusters with that |
 
+mod acls;
 mod audit;
 mod calls;
 mod client;
@@ -246,6 +248,9 @@ impl<'w> Pair<'w> {
         }
         warnings.iter().for_each(|what| self.history.on_warning(what));
         self.on_guests(side, guests);
+        if self.old.is_none() {
+            acls::check(self.new)?;
+        }
         stepped.map(drop).map_err(|failure| match side {
             Side::Old => Failure { what: format!("the source: {}", failure.what), ..failure },
             Side::New => failure,

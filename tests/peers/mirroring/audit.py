@@ -82,12 +82,13 @@ def compare_topics(source: Side, target: Side, prefix: str) -> None:
                 expect_equal(f"{key} of {topic}", ours[key], theirs[key])
 
 
-def compare_access(source: Side, target: Side, unguarded: str) -> None:
-    """Sordini has Kafka's quotas, and its ACLs except for those of fences.
+def compare_access(source: Side, target: Side, mirrored: tuple[str, ...], unguarded: str) -> None:
+    """Sordini has Kafka's quotas, and its ACLs except for those of fences and other topics.
 
     Topics with the prefix `unguarded` may have had no ACL, so that their fences consist of two.
     """
     theirs = {acl for acl in source.acls() if acl != fence(acl.name)}
     theirs -= {Acl("*", "ALL", "TOPIC", topic) for topic in source.topics(unguarded)}
+    theirs = {acl for acl in theirs if acl.kind != "TOPIC" or acl.name.startswith(mirrored)}
     expect_equal("ACLs that only one cluster has", target.acls() ^ theirs, set())
     expect_equal("the quotas", target.quotas(), source.quotas())

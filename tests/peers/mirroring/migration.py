@@ -139,7 +139,7 @@ class Migration:
         source, target = self.source, self.target
         for prefix in (SHOP, TILL):
             audit.compare_topics(source, target, prefix)
-        audit.compare_access(source, target, TILL)
+        audit.compare_access(source, target, (SHOP, TILL), TILL)
         expect_equal("an idle log's start", target.starts(ARCHIVE), source.starts(ARCHIVE))
         commits = source.commits(IDLE)
         expect_equal("the idle group's partitions", set(commits), set(IDLE_OFFSETS))

@@ -3,15 +3,23 @@
 //! After its first cut-over the source is being dismantled, so its removals count only for topics
 //! that are still copies, and what an operator has removed here stays removed.
 
+mod changes;
+mod scope;
+#[cfg(test)]
+mod tests;
+
 use super::entries::put_each;
-use crate::acl::{ANY, Acl, Grant, Kind, Operation, Pattern};
+use crate::acl::index::ByResource;
+use crate::acl::{Acl, Grant, Kind, Operation, Pattern};
 use crate::auth::Principal;
-use crate::base::mirror::{Fence, Note, Phase};
+use crate::base::mirror::{Note, Phase, from_tags};
 use crate::metadata::mirrors::MirrorChange;
 use crate::metadata::{Metadata, MetadataRecord};
 use crate::mirror::Env;
 use crate::mirror::port::Source;
 use crate::quota::{Amount, Entity, Limit, Name};
+use changes::Comparison;
+use scope::Scope;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::message::describe_acls::{
     AclDescription, DescribeAclsResource, DescribeAclsResponse,
@@ -33,7 +41,8 @@ const NAME_BYTES_MAX: usize = i16::MAX as usize;
 /// Whether anything is copied at the moment.
 fn is_copying(metadata: &Metadata, name: &str) -> bool {
     let mirror = metadata.mirrors().mirrors.get(name);
-    mirror.is_some_and(|mirror| !mirror.is_paused && !mirror.patterns.is_empty())
+    let has_copies = || metadata.mirrored(name).any(|(_, entry)| entry.phase.is_copy());
+    mirror.is_some_and(|mirror| !mirror.is_paused && (!mirror.patterns.is_empty() || has_copies()))
 }
 
 fn has_cut_over(metadata: &Metadata, source: &Source) -> bool {
@@ -62,95 +71,147 @@ fn acl(resource: &DescribeAclsResource, entry: &AclDescription) -> Option<Acl> {
     })
 }
 
-/// The topic of an ACL for everyone with this operation and permission.
-fn topic_of(acl: &Acl, operation: Operation, allows: bool) -> Option<&str> {
-    let Acl { principal, pattern, grant } = acl;
-    let is_it = (pattern.kind, pattern.is_prefix, grant.operation, grant.allows)
-        == (Kind::Topic, false, operation, allows)
-        && (principal.to_string().as_str(), grant.host.as_str()) == (EVERYONE, ANY);
-    is_it.then_some(&pattern.name)
+/// The new topics whose copies may be created, since that gives nobody access by accident. Only
+/// this module's checks add a topic.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Cleared(BTreeSet<String>);
+
+impl Cleared {
+    pub fn contains(&self, topic: &str) -> bool {
+        self.0.contains(topic)
+    }
 }
 
-/// The source's ACLs without those of a fence, which would fence this cluster too.
-fn wanted_acls(
-    metadata: &Metadata,
-    response: &DescribeAclsResponse,
+/// Why a survey has no ACLs of the source.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Unread {
+    #[default]
+    Failed,
+    Denied,
+    NoAuthorizer,
+}
+
+/// The new topics that can be copied without the source's ACLs.
+pub(super) fn clear_unread(
+    env: &Env<'_, '_>,
+    source: &Source,
+    unread: Unread,
+    new: &[String],
     notes: &mut Vec<Note>,
-) -> BTreeSet<Acl> {
-    let mut all = BTreeSet::new();
+) -> Cleared {
+    let are_needed =
+        !(source.mirror.without.acls || unread == Unread::NoAuthorizer || new.is_empty());
+    let Some(authorizer) = env.local.config.authorizer.as_ref().filter(|_| are_needed) else {
+        return Cleared(new.iter().cloned().collect());
+    };
+    let metadata = env.controller.proposed();
+    let copied = BTreeSet::from_iter(metadata.mirrors().acls.iter().map(|(_, acl)| acl));
+    let local = Vec::from_iter(metadata.acls().iter());
+    let local = ByResource::of(&local);
+    // An operator who hides the source's ACLs from the mirror may grant access here instead.
+    let opens = |acl: &Acl| acl.grant.allows && (unread == Unread::Failed || copied.contains(&acl));
+    let (open, closed): (Vec<_>, Vec<_>) = new.iter().partition(|topic| {
+        let topic = Pattern::topic(topic);
+        let is_unguarded = local.covering(&topic).next().is_none();
+        authorizer.allows_without_acl && is_unguarded || local.covering(&topic).any(opens)
+    });
+    let why = "it waits for the source's ACLs, without which it would be open here";
+    notes.extend(open.into_iter().map(|topic| Note::new("topic", topic, why)));
+    Cleared(closed.into_iter().cloned().collect())
+}
+
+fn compare(
+    env: &Env<'_, '_>,
+    source: &Source,
+    response: &DescribeAclsResponse,
+    new: &[String],
+    notes: &mut Vec<Note>,
+) -> Comparison {
+    let (metadata, authorizer) = (env.controller.proposed(), env.local.config.authorizer.as_ref());
+    let owned = metadata.mirrors().acls.iter().filter(|(mirror, _)| *mirror == source.name);
+    let mut all = Comparison {
+        scope: Scope::new(&source.mirror.patterns),
+        local: metadata.acls().iter().collect(),
+        owned: owned.map(|(_, acl)| acl.clone()).collect(),
+        has_cut_over: has_cut_over(metadata, source),
+        is_open_by_default: authorizer.is_some_and(|one| one.allows_without_acl),
+        level: metadata.feature_level(),
+        ..Comparison::default()
+    };
+    all.scope.add_topics(metadata, &source.name, new);
     for resource in &response.resources {
         for entry in &resource.acls {
-            match acl(resource, entry) {
-                Some(acl) => _ = all.insert(acl),
-                None => notes.push(Note::new(
-                    "acl",
-                    "",
-                    "some have a resource type or operation that is unknown here",
-                )),
+            let Some(acl) = acl(resource, entry) else {
+                let why = "some have a resource type or operation that is unknown here";
+                notes.push(Note::new("acl", "", why));
+                continue;
+            };
+            if from_tags(&entry.unknown_tags) == Some(true) {
+                all.echoes.insert(acl.clone());
             }
+            all.source.insert(acl);
         }
     }
-    let fenced = all.iter().filter_map(|acl| topic_of(acl, Operation::Write, false));
-    let fenced: BTreeSet<String> = fenced.map(str::to_owned).collect();
-    let fence_of =
-        |topic: &str| metadata.mirror_topic(topic).map_or(Fence::None, |(_, entry)| entry.fence);
-    if fenced.iter().any(|topic| !fence_of(topic).is_own()) {
-        notes.push(Note::new(
-            "acl",
-            "",
-            "those that deny Write on a topic to User:* count as fences",
-        ));
-    }
-    all.retain(|acl| {
-        let opened = topic_of(acl, Operation::Every, true);
-        topic_of(acl, Operation::Write, false).is_none()
-            && opened.is_none_or(|topic| fence_of(topic) != Fence::FirstAcl)
-    });
     all
 }
 
+/// Proposes the ACLs of the mirror's topics, and of the `new` ones that it wants to create.
 pub(super) fn follow_acls(
     env: &mut Env<'_, '_>,
     source: &Source,
     response: &DescribeAclsResponse,
+    new: &[String],
     notes: &mut Vec<Note>,
-) {
-    let (metadata, name) = (env.controller.proposed(), &source.name);
-    if source.mirror.without.acls || !is_copying(metadata, name) {
-        return;
+) -> Option<Cleared> {
+    if source.mirror.without.acls || !is_copying(env.controller.proposed(), &source.name) {
+        return None;
     }
-    let (wanted, is_late) =
-        (wanted_acls(metadata, response, notes), has_cut_over(metadata, source));
-    if env.local.config.authorizer.is_none() && !wanted.is_empty() {
+    let mut all = compare(env, source, response, new, notes);
+    let mut changes = all.changes();
+    if env.local.config.authorizer.is_none() && !(changes.added.is_empty() && all.owned.is_empty())
+    {
         let why = "they are stored but not enforced: set authorizer.class.name";
         notes.push(Note::new("acl", "", why));
+        changes.unprotected.clear();
     }
-    let own = metadata.mirrors().acls.iter().filter(|(mirror, _)| mirror == name);
-    let own: BTreeSet<&Acl> = own.map(|(_, acl)| acl).collect();
+    notes.append(&mut changes.notes);
     let owned = |acl: &Acl, is_copied| {
-        MirrorChange::Acl { mirror: name.clone(), acl: acl.clone(), is_copied }.into()
+        MirrorChange::Acl { mirror: source.name.clone(), acl: acl.clone(), is_copied }.into()
     };
+    // The records may take several batches, so deny entries are added first and removed last.
     let mut records = Vec::new();
-    for acl in wanted.iter().filter(|acl| !metadata.acls().contains(acl)) {
-        if !own.contains(acl) || !is_late {
+    for allows in [false, true] {
+        for acl in changes.added.iter().filter(|acl| acl.grant.allows == allows) {
             records.extend([owned(acl, true), MetadataRecord::AclAdded { acl: acl.clone() }]);
         }
     }
-    for acl in own.into_iter().filter(|acl| !wanted.contains(*acl)) {
-        let Pattern { kind, is_prefix, name: topic } = &acl.pattern;
-        let is_copy = (*kind, *is_prefix) == (Kind::Topic, false)
-            && metadata.refusal_of_copy(topic).is_some();
-        if !is_late || is_copy {
-            records.extend(
-                metadata
-                    .acls()
-                    .contains(acl)
-                    .then(|| MetadataRecord::AclRemoved { acl: acl.clone() }),
-            );
+    for allows in [true, false] {
+        for acl in changes.removed.iter().filter(|acl| acl.grant.allows == allows) {
+            if all.local.contains(acl) {
+                records.push(MetadataRecord::AclRemoved { acl: acl.clone() });
+            }
             records.push(owned(acl, false));
         }
     }
     put_each(env, records);
+    let proposed = env.controller.proposed().acls();
+    let is_complete = changes.added.iter().all(|acl| proposed.contains(acl))
+        && !changes.removed.iter().any(|acl| proposed.contains(acl));
+    let mut cleared = Cleared(new.iter().cloned().collect());
+    for (topic, why) in changes.unprotected {
+        if cleared.0.remove(&topic) {
+            notes.push(Note::new("topic", &topic, why));
+        }
+    }
+    if all.is_open_by_default {
+        let guarding = ByResource::of(all.local.iter().chain(&changes.added));
+        let is_open = |topic: &String| guarding.covering(&Pattern::topic(topic)).next().is_none();
+        if all.scope.copies.0.iter().any(is_open) {
+            let why = "some copies have none, so allow.everyone.if.no.acl.found opens them here";
+            notes.push(Note::new("acl", "", why));
+        }
+    }
+    is_complete.then_some(cleared)
 }
 
 fn entity(entry: &EntryData) -> Option<Entity> {

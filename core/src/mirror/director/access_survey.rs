@@ -1,11 +1,13 @@
-//! The end of a survey: the source's ACLs, quotas and users.
+//! The part of a survey that reads the source's ACLs, quotas and users. It precedes the creation of
+//! copies, so that their ACLs are earlier in the metadata log.
 //!
-//! Topics are copied without them, and a source may deny or lack any of the three. So a failure is
-//! only noted, and that request is repeated rarely: Kafka logs an error for each one that it denies.
+//! A source may deny or lack any of the three. So a failure holds up only the copies that would be
+//! open, and that request is repeated rarely: Kafka logs an error for each one that it denies.
 
-use super::access::{self, ANY_CODE, DENY, EVERYONE, LITERAL};
+use super::access::{self, ANY_CODE, Cleared, DENY, EVERYONE, LITERAL, Unread};
+use super::topics::Wanted;
 use crate::acl::{ANY, Kind, Operation};
-use crate::base::mirror::{Fence, Note};
+use crate::base::mirror::{Fence, Note, to_tags};
 use crate::mirror::Env;
 use crate::mirror::port::{Lane, Line, Port, Source, error_text};
 use sordini_log::Mono;
@@ -62,6 +64,11 @@ pub(super) struct AccessSurvey {
     pub is_fence_wanted: bool,
     /// Those of the last survey, if it asked for them.
     acls: Option<Result<DescribeAclsResponse, String>>,
+    /// The topics that the survey wants to create, and those of them whose ACLs it has copied.
+    new: Vec<String>,
+    cleared: Option<Cleared>,
+    /// The outcome of the last request for ACLs, unless they were copied.
+    unread: Unread,
 }
 
 impl AccessSurvey {
@@ -78,9 +85,35 @@ impl AccessSurvey {
     }
 
     /// Sends the first request. False if there is none.
-    pub fn begin(&mut self, env: &mut Env<'_, '_>, source: &Source, address: String) -> bool {
-        self.acls = None;
+    pub fn begin(
+        &mut self,
+        env: &mut Env<'_, '_>,
+        source: &Source,
+        address: String,
+        wanted: &[Wanted],
+    ) -> bool {
+        let new = wanted.iter().filter(|one| env.controller.proposed().topic(&one.name).is_none());
+        self.new = new.map(|one| one.name.clone()).collect();
+        (self.acls, self.cleared) = (None, None);
+        // The source may have got an authorizer since.
+        if self.unread == Unread::NoAuthorizer && !self.new.is_empty() {
+            self.parts[Part::Acls as usize].0 = Mono::default();
+        }
         self.ask_from(env, source, address, 0)
+    }
+
+    /// Drops the topics that must not be created yet.
+    pub fn retain_cleared(
+        &mut self,
+        env: &Env<'_, '_>,
+        source: &Source,
+        wanted: &mut Vec<Wanted>,
+        notes: &mut Vec<Note>,
+    ) {
+        let (new, metadata) = (std::mem::take(&mut self.new), env.controller.proposed());
+        let unread = || access::clear_unread(env, source, self.unread, &new, notes);
+        let cleared = self.cleared.take().unwrap_or_else(unread);
+        wanted.retain(|one| cleared.contains(&one.name) || metadata.topic(&one.name).is_some());
     }
 
     fn ask_from(
@@ -99,7 +132,10 @@ impl AccessSurvey {
         let Some(part) = Part::ALL.into_iter().skip(first).find(is_wanted) else { return false };
         let (line, lane) = (&mut self.line, Lane::Survey);
         match part {
-            Part::Acls => line.send(env, source, lane, &address, &all_acls()),
+            Part::Acls => {
+                let request = all_acls(env.replicas.metadata.cluster_id().unwrap_or_default());
+                line.send(env, source, lane, &address, &request)
+            }
             Part::Quotas => {
                 line.send(env, source, lane, &address, &DescribeClientQuotasRequest::default())
             }
@@ -156,8 +192,13 @@ impl AccessSurvey {
                 let reply =
                     self.acls.insert(self.line.poll_one(env)?).as_ref().map_err(String::clone);
                 if let Some(response) = reply.as_ref().ok().filter(|one| one.error_code == 0) {
-                    access::follow_acls(env, source, response, notes);
+                    self.cleared = access::follow_acls(env, source, response, &self.new, notes);
                 }
+                self.unread = match reply.as_ref().map(|response| ErrorCode(response.error_code)) {
+                    Ok(ErrorCode::SECURITY_DISABLED) => Unread::NoAuthorizer,
+                    Ok(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => Unread::Denied,
+                    _ => Unread::Failed,
+                };
                 reply.map(|response| response.error_code)
             }
             Part::Quotas => {
@@ -213,7 +254,8 @@ impl AccessSurvey {
     }
 }
 
-fn all_acls() -> DescribeAclsRequest {
+/// A Sordini source marks the entries that it has copied from the cluster with this ID.
+fn all_acls(cluster_id: &str) -> DescribeAclsRequest {
     DescribeAclsRequest {
         resource_type_filter: ANY_CODE,
         resource_name_filter: None,
@@ -222,6 +264,6 @@ fn all_acls() -> DescribeAclsRequest {
         host_filter: None,
         operation: ANY_CODE,
         permission_type: ANY_CODE,
-        ..Default::default()
+        unknown_tags: to_tags(&cluster_id.to_owned()),
     }
 }

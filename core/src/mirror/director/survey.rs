@@ -28,7 +28,7 @@ enum Step {
     Topics,
     Versions(View),
     Configs(Vec<Wanted>),
-    Access,
+    Access(Vec<Wanted>),
 }
 
 /// See the module.
@@ -107,11 +107,13 @@ impl Survey {
                     |(wanted, reply)| {
                         self.has_more =
                             topics::follow(env, source, wanted, &reply?, &mut notes, self.has_more);
-                        Ok(self.ask_for_access(env, source))
+                        Ok(Step::Idle)
                     },
                 )
             }
-            Step::Access => (!self.access.advance(env, source)).then_some(Ok(Step::Idle)),
+            Step::Access(wanted) => (!self.access.advance(env, source))
+                .then(|| std::mem::take(wanted))
+                .map(|wanted| Ok(self.ask_for_configs(env, source, wanted, &mut notes))),
         };
         notes.truncate(NOTES_MAX.saturating_sub(self.notes[1].len()));
         self.notes[1].extend(notes);
@@ -188,9 +190,25 @@ impl Survey {
         let level = features.find(|feature| &*feature.name == FeatureLevel::NAME);
         self.is_sordini =
             level.is_some_and(|level| level.max_version_level >= FeatureLevel::MIRRORING.0 as i16);
+        let (wanted, address) =
+            (topics::wanted(env, source, view, notes)?, self.locator.address(source));
+        Ok(match self.access.begin(env, source, address, &wanted) {
+            true => Step::Access(wanted),
+            false => self.ask_for_configs(env, source, wanted, notes),
+        })
+    }
+
+    fn ask_for_configs(
+        &mut self,
+        env: &mut Env<'_, '_>,
+        source: &Source,
+        mut wanted: Vec<Wanted>,
+        notes: &mut Vec<Note>,
+    ) -> Step {
+        self.access.retain_cleared(env, source, &mut wanted, notes);
         // New topics and partitions come first. The others take turns.
         let (mut wanted, mut rest): (Vec<_>, Vec<_>) =
-            topics::wanted(env, source, view, notes)?.into_iter().partition(|one| one.is_lacking);
+            wanted.into_iter().partition(|one| one.is_lacking);
         self.has_more = wanted.len() > TOPICS_MAX;
         wanted.truncate(TOPICS_MAX);
         rest.retain(|one| one.name > self.cursor);
@@ -198,7 +216,7 @@ impl Survey {
             rest.get(TOPICS_MAX).map_or(String::new(), |_| rest[TOPICS_MAX - 1].name.clone());
         wanted.extend(rest.into_iter().take(TOPICS_MAX));
         if wanted.is_empty() {
-            return Ok(self.ask_for_access(env, source));
+            return Step::Idle;
         }
         let resource = |one: &Wanted| DescribeConfigsResource {
             resource_type: ResourceKind::Topic.code(),
@@ -208,11 +226,6 @@ impl Survey {
         };
         let resources = wanted.iter().map(resource).collect();
         let request = DescribeConfigsRequest { resources, ..Default::default() };
-        Ok(self.ask(env, source, &request, Step::Configs(wanted)))
-    }
-
-    fn ask_for_access(&mut self, env: &mut Env<'_, '_>, source: &Source) -> Step {
-        let address = self.locator.address(source);
-        if self.access.begin(env, source, address) { Step::Access } else { Step::Idle }
+        self.ask(env, source, &request, Step::Configs(wanted))
     }
 }

@@ -253,8 +253,9 @@ impl Kafka {
             acls: vec![acl.clone()],
             ..Default::default()
         };
+        let lasting = self.topics.keys().filter_map(crate::mirroring::acls::of_topic);
         DescribeAclsResponse {
-            resources: fenced.map(|(name, _)| resource(name)).collect(),
+            resources: fenced.map(|(name, _)| resource(name)).chain(lasting).collect(),
             ..Default::default()
         }
     }
