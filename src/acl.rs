@@ -1,6 +1,9 @@
 //! `sordini acl`: who may do what.
 
+pub mod review;
+
 use crate::cli::BrokerArg;
+use crate::confirm::Confirm;
 use crate::output::{combine_errors, count, json_text, print, table, visible};
 use anyhow::{Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
@@ -46,7 +49,7 @@ pub struct AddArgs {
     /// Deny instead of allow; a deny takes precedence
     #[arg(long)]
     deny: bool,
-    /// Apply only to clients with this IP address
+    /// Apply only to clients with this IP address, or in this subnet
     #[arg(long, value_name = "ADDRESS", default_value = ANY)]
     host: String,
     #[command(flatten)]
@@ -80,6 +83,17 @@ pub struct DeleteArgs {
     /// Delete all ACLs
     #[arg(long, conflicts_with_all = ["user", "topic", "group", "transactional_id", "cluster"])]
     all: bool,
+    /// Match only allow entries
+    #[arg(long, conflicts_with = "deny")]
+    allow: bool,
+    /// Match only deny entries. Deleting one can give access
+    #[arg(long)]
+    deny: bool,
+    /// Match only entries with this host, as it was written
+    #[arg(long, value_name = "ADDRESS")]
+    host: Option<String>,
+    #[command(flatten)]
+    confirm: Confirm,
     #[command(flatten)]
     broker: BrokerArg,
 }
@@ -206,10 +220,6 @@ fn add(args: &AddArgs) -> Result<()> {
         !things.is_empty(),
         "specify a resource: --topic, --group, --transactional-id or --cluster"
     );
-    if args.host != ANY && args.host.parse::<std::net::IpAddr>().is_err() {
-        let host = visible(&args.host);
-        eprintln!("sordini: warning: {host} is not an IP address, so this ACL matches no client");
-    }
     let creation = |thing: &Thing, operation: Operation| AclCreation {
         resource_type: thing.kind as i8,
         resource_name: thing.name.as_str().into(),
@@ -223,9 +233,14 @@ fn add(args: &AddArgs) -> Result<()> {
     let of = |thing| args.operations.iter().map(move |operation| creation(thing, *operation));
     let creations: Vec<AclCreation> = things.iter().flat_map(of).collect();
     let request = CreateAclsRequest { creations, ..Default::default() };
-    let answer = args.broker.connect()?.call_controller(&request)?;
+    let cluster = &mut args.broker.connect()?;
+    let level = review::level(cluster)?;
+    let answer = cluster.call_controller(&request)?;
     let mut refused = Vec::new();
     for (result, asked) in answer.results.iter().zip(request.creations) {
+        if result.error_code == 0 {
+            review::warn_if_ineffective(&asked, level);
+        }
         let said = sentence(asked)?;
         match check_code(result.error_code, result.error_message.as_deref(), || {
             format!("add the ACL \"{said}\"")
@@ -325,10 +340,15 @@ pub fn sentence(acl: AclCreation) -> Result<String> {
 }
 
 fn list(args: &ListArgs) -> Result<()> {
-    let (all, wanted) =
-        (all(&mut args.broker.connect()?, args.user.as_deref())?, args.things.all());
-    let mut entries = all.into_iter().map(entry_of).collect::<Result<Vec<_>>>()?;
-    entries.retain(|entry| wanted.is_empty() || wanted.contains(&entry.thing));
+    let (cluster, wanted) = (&mut args.broker.connect()?, args.things.all());
+    let (level, mut entries) = (review::level(cluster)?, Vec::new());
+    for acl in all(cluster, args.user.as_deref())? {
+        let entry = entry_of(acl.clone())?;
+        if wanted.is_empty() || wanted.contains(&entry.thing) {
+            review::warn_if_ineffective(&acl, level);
+            entries.push(entry);
+        }
+    }
     entries.sort_by_key(Entry::row);
     if args.json {
         let entries = json!(Vec::from_iter(entries.iter().map(Acl::of)));
@@ -336,6 +356,44 @@ fn list(args: &ListArgs) -> Result<()> {
     }
     let rows: Vec<Vec<String>> = entries.iter().map(Entry::row).collect();
     Ok(print(&table(&["user", "", "operation", "with", "from"], &rows))?)
+}
+
+impl DeleteArgs {
+    fn permission(&self) -> Option<bool> {
+        (self.allow || self.deny).then_some(self.allow)
+    }
+
+    /// The entries that would be deleted.
+    fn matching(&self, cluster: &mut Cluster) -> Result<Vec<Entry>> {
+        let (all, things) = (all(cluster, self.user.as_deref())?, self.things.all());
+        let mut entries = all.into_iter().map(entry_of).collect::<Result<Vec<_>>>()?;
+        entries.retain(|entry| {
+            (things.is_empty() || things.contains(&entry.thing))
+                && (self.operations.is_empty() || self.operations.contains(&entry.operation))
+                && self.permission().is_none_or(|allows| allows == entry.allows)
+                && self.host.as_deref().is_none_or(|host| host == &*entry.host)
+        });
+        Ok(entries)
+    }
+
+    /// False for a dry run. On a terminal, it asks before deny entries go without `--deny`.
+    fn is_confirmed(&self, cluster: &mut Cluster) -> Result<bool> {
+        let is_dry_run = self.confirm.is_dry_run();
+        if !is_dry_run && (self.permission().is_some() || !self.confirm.is_interactive()) {
+            return Ok(true);
+        }
+        let entries = self.matching(cluster)?;
+        let denying = entries.iter().filter(|entry| !entry.allows).count() as u64;
+        if !is_dry_run && denying == 0 {
+            return Ok(true);
+        }
+        for entry in &entries {
+            print(&format!("would delete: {}\n", visible(&entry.row().join(" "))))?;
+        }
+        print(&format!("would delete {}\n", count(entries.len() as u64, "ACL")))?;
+        self.confirm
+            .to(&format!("delete {} too, which can give access", count(denying, "deny ACL")))
+    }
 }
 
 fn delete(args: &DeleteArgs) -> Result<()> {
@@ -348,9 +406,9 @@ fn delete(args: &DeleteArgs) -> Result<()> {
         resource_name_filter: thing.map(|thing| thing.name.as_str().into()),
         pattern_type_filter: thing.map_or(WHATEVER, |thing| pattern_code(thing.is_prefix)),
         principal_filter: args.user.as_deref().map(|user| principal(user).into()),
-        host_filter: None,
+        host_filter: args.host.as_deref().map(Str::from),
         operation: operation.map_or(WHATEVER, |operation| operation as i8),
-        permission_type: WHATEVER,
+        permission_type: args.permission().map_or(WHATEVER, permission_code),
         ..Default::default()
     };
     let some = |things: &[Thing]| -> Vec<Option<Thing>> {
@@ -366,7 +424,11 @@ fn delete(args: &DeleteArgs) -> Result<()> {
     };
     let filters = things.iter().flat_map(of).collect();
     let request = DeleteAclsRequest { filters, ..Default::default() };
-    let answer = args.broker.connect()?.call_controller(&request)?;
+    let cluster = &mut args.broker.connect()?;
+    if !args.is_confirmed(cluster)? {
+        return Ok(());
+    }
+    let answer = cluster.call_controller(&request)?;
     let mut gone = 0;
     for result in answer.filter_results {
         check_code(result.error_code, result.error_message.as_deref(), || "delete ACLs".into())?;
@@ -375,6 +437,13 @@ fn delete(args: &DeleteArgs) -> Result<()> {
             let numbers = (acl.operation, acl.permission_type);
             let said = entry((acl.principal, acl.host), names, numbers)?.row().join(" ");
             print(&format!("deleted: {}\n", visible(&said)))?;
+            if !args.deny && allows(acl.permission_type) == Some(false) {
+                eprintln!(
+                    "sordini: warning: deleted the deny ACL \"{}\", which can give access; --allow \
+                     spares such entries",
+                    visible(&said)
+                );
+            }
             gone += 1;
         }
     }
@@ -386,6 +455,7 @@ const ADD_EXAMPLES: &str = "Examples:
   sordini acl add bob write,create --topic 'bob-*'         all topics with this prefix
   sordini acl add '*' read --topic news                    all users
   sordini acl add mallory all --topic '*' --deny
+  sordini acl add app read --topic orders --host 10.1.0.0/16
 
 Read, write, delete and alter imply describe. ACLs are enforced only if the broker sets
 authorizer.class.name.";
@@ -397,5 +467,6 @@ Examples:
   sordini acl list --topic orders";
 
 const DELETE_EXAMPLES: &str = "Examples:
-  sordini acl delete alice read --topic orders
+  sordini acl delete alice read --topic orders --allow
+  sordini acl delete alice --deny --host 10.1.0.0/16 --dry-run
   sordini acl delete alice                                 all ACLs of this user";

@@ -5,7 +5,7 @@ use clap::Args;
 use std::io::{IsTerminal, stdin};
 
 /// Whether to go on after the preview.
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default)]
 pub struct Confirm {
     /// Do not ask for confirmation
     #[arg(long, short, alias = "execute")]
@@ -16,6 +16,15 @@ pub struct Confirm {
 }
 
 impl Confirm {
+    /// Whether a question that scripts must not meet would be asked.
+    pub fn is_interactive(&self) -> bool {
+        !self.yes && stdin().is_terminal() && stderr().is_terminal()
+    }
+
+    pub fn is_dry_run(&self) -> bool {
+        self.dry_run
+    }
+
     /// False for a dry run, and an error unless the user agrees to `action`.
     pub fn to(&self, action: &str) -> Result<bool> {
         if self.yes || self.dry_run {

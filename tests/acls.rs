@@ -1,11 +1,29 @@
 //! Who may do what, as an administrator says it and clients meet it.
 
+mod mirrors;
+
 use crate::broker::Broker;
-use crate::shell::{Shell, scratch};
+use crate::certificates::path;
+use crate::shell::{Shell, scratch, sordini, text};
 use serde_json::Value;
+use std::path::Path;
 
 const AUTHORIZER: &str =
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+const ADMIN: &str = "super.users=User:ANONYMOUS";
+const OPEN: &str = "allow.everyone.if.no.acl.found=true";
+
+fn start(data: &Path, settings: &[&str]) -> Shell {
+    let settings = [&[AUTHORIZER, "offsets.topic.num.partitions=1"], settings].concat();
+    let args = Vec::from_iter(settings.into_iter().flat_map(|setting| ["--set", setting]));
+    Shell { broker: Broker::start(data, &args) }
+}
+
+/// The lines of `acl list`, with single spaces.
+fn rows(shell: &Shell) -> Vec<String> {
+    let row = |line: &str| Vec::from_iter(line.split_whitespace()).join(" ");
+    shell.ok("acl list").lines().skip(1).map(row).collect()
+}
 
 #[test]
 fn rights_are_given_listed_and_taken_back() {
@@ -47,4 +65,67 @@ fn a_broker_without_an_authorizer_says_so_and_asks_nobody() {
     let refused = shell.refused("acl add alice read --topic plans");
     assert!(refused.contains("SECURITY_DISABLED 54"), "{refused}");
     shell.ok("topic create plans");
+}
+
+#[test]
+fn a_subnet_is_denied_from_its_feature_level_on_and_a_restore_names_it() {
+    let dir = scratch();
+    let [data, backup, restored] = ["data", "backup", "restored"].map(|one| path(dir.path(), one));
+    let deny = "acl add * read --topic t --deny --host 127.0.0.0/8";
+    let shell = start(data.as_ref(), &[OPEN, "feature.level.max=4"]);
+    shell.fed("produce t", "private\n");
+    shell.ok("acl add * read --topic t");
+    assert!(shell.refused(deny).contains("feature level 5"));
+    shell.broker.stop();
+    let shell = start(data.as_ref(), &[OPEN]);
+    shell.ok("cluster features --upgrade");
+    shell.ok(&deny.replace("127", "10"));
+    assert_eq!(shell.ok("consume t"), "private\n");
+    shell.ok(deny);
+    assert!(shell.refused("consume t").contains("AUTHORIZATION_FAILED"));
+    assert!(sordini(["backup", &backup, "--data", &data], "").status.success());
+    shell.broker.stop();
+    let out = sordini(["restore", &backup, "--data", &restored], "");
+    let said = text(&out.stdout) + &text(&out.stderr);
+    assert!(said.contains("127.0.0.0/8` applies here"), "{said}");
+    for data in [data, restored] {
+        assert!(
+            start(data.as_ref(), &[OPEN]).refused("consume t").contains("AUTHORIZATION_FAILED")
+        );
+    }
+}
+
+#[test]
+fn an_entry_that_cannot_apply_is_refused_or_reported() {
+    let dir = scratch();
+    let shell = start(&dir.path().join("data"), &[ADMIN]);
+    let add = "acl add app read --topic t --host gateway";
+    assert!(shell.refused(&format!("{add} --deny")).contains("must be an IP address"));
+    for words in [add, "acl list"] {
+        let out = shell.run(words, "");
+        assert!(out.status.success() && text(&out.stderr).contains("matches no client"), "{words}");
+    }
+    shell.ok("acl add app read --topic t --deny --host 10.9.8.7");
+    let file = path(dir.path(), "definitions");
+    std::fs::write(&file, shell.ok("definitions export").replace("10.9.8.7", "10.*")).unwrap();
+    shell.ok("acl delete --all");
+    let refused = shell.refused(&format!("definitions apply {file} --yes"));
+    assert!(refused.contains("would match no request") && rows(&shell).is_empty(), "{refused}");
+}
+
+#[test]
+fn deny_entries_are_not_deleted_silently() {
+    let dir = scratch();
+    let shell = start(dir.path(), &[ADMIN]);
+    for more in ["", "--deny", "--deny --host ::1"] {
+        shell.ok(&format!("acl add app read --topic t {more}"));
+    }
+    assert!(shell.ok("acl delete app --dry-run").ends_with("would delete 3 ACLs\n"));
+    for (more, warns) in [("--allow", false), ("--deny --host ::1", false), ("", true)] {
+        let delete = format!("acl delete app read --topic t {more}");
+        assert!(shell.ok(&format!("{delete} --dry-run")).ends_with("would delete 1 ACL\n"));
+        let out = shell.run(&delete, "");
+        assert!(text(&out.stdout).ends_with("deleted 1 ACL\n"), "{more}");
+        assert_eq!(text(&out.stderr).contains("can give access"), warns, "{more}");
+    }
 }

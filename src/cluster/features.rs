@@ -1,6 +1,8 @@
 //! `sordini cluster features`: shows the feature level and each node's range, and raises the level.
 
+use crate::acl::review::Activated;
 use crate::cli::BrokerArg;
+use crate::confirm::Confirm;
 use crate::output::{json_text, print, table};
 use anyhow::{Result, anyhow};
 use clap::Args;
@@ -31,6 +33,9 @@ pub struct FeaturesArgs {
     /// Only check that the level can be raised
     #[arg(long, requires = "upgrade")]
     dry_run: bool,
+    /// Do not ask if stored ACLs take effect
+    #[arg(long, short, requires = "upgrade")]
+    yes: bool,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -78,13 +83,36 @@ fn attempt(args: &FeaturesArgs) -> Result<String> {
     match args.upgrade {
         Some(level) => {
             let level = level.unwrap_or(levels.highest());
+            let acls = Activated::find(&mut cluster, levels.current, level)?;
+            acls.warn();
+            let confirm = Confirm::default();
+            if acls.needs_review() && !args.dry_run && !args.yes && confirm.is_interactive() {
+                confirm.to("raise the feature level")?;
+            }
             let text = upgrade(&mut cluster, &levels, level, args)?;
             let shown = json!({ "from": levels.current, "to": level, "dry_run": args.dry_run });
-            Ok(if args.json { json_text(shown) } else { text })
+            Ok(if args.json { json_text(acls.add_to(shown)?) } else { text })
         }
-        None if args.json => Ok(json_text(levels.to_json())),
-        None => Ok(describe(&levels)),
+        None => {
+            // This release's own level counts, so that the list is known before any node has it.
+            let highest = levels.highest().max(FeatureLevel::ACL_SUBNETS.0 as i16);
+            let acls = Activated::find(&mut cluster, levels.current, highest);
+            let acls = acls.unwrap_or_else(|why| Activated::Unknown(why.to_string()));
+            acls.warn();
+            Ok(if args.json {
+                json_text(acls.add_to(levels.to_json())?)
+            } else {
+                describe(&levels)
+            })
+        }
     }
+}
+
+/// The level that the bootstrap broker reports; `None` for Kafka.
+pub fn level(cluster: &mut Cluster) -> Result<Option<FeatureLevel>> {
+    let response = cluster.call(&versions_request())?;
+    let is_sordini = response.supported_features.iter().any(|f| &*f.name == FeatureLevel::NAME);
+    Ok(is_sordini.then(|| FeatureLevel(finalized(&response) as u16)))
 }
 
 /// The result of `--json`.
@@ -94,8 +122,7 @@ pub fn as_json(cluster: &mut Cluster) -> Result<Value> {
 
 /// Whether the bootstrap broker is Sordini, in a release with feature levels.
 pub fn is_sordini(cluster: &mut Cluster) -> Result<bool> {
-    let features = cluster.call(&versions_request())?.supported_features;
-    Ok(features.iter().any(|feature| &*feature.name == FeatureLevel::NAME))
+    Ok(level(cluster)?.is_some())
 }
 
 fn versions_request() -> ApiVersionsRequest {

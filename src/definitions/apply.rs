@@ -13,6 +13,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use sordini_client::admin::{self, ConfigResource, NewTopic};
 use sordini_client::{Cluster, Str, check_code};
+use sordini_core::acl::Kind;
 use sordini_core::config::table;
 use sordini_core::metadata::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
 use sordini_wire::message::create_acls::{AclCreation, CreateAclsRequest};
@@ -182,9 +183,12 @@ fn plan(cluster: &mut Cluster, file: Definitions, args: &ApplyArgs) -> Result<Ve
              or remove them from the file",
         )?;
         own.sort();
-        for acl in file.acls.iter().filter(|acl| own.binary_search(acl).is_err()) {
-            changes.push(Change::Acl(acl.encode()?));
-        }
+        let new = file.acls.iter().filter(|acl| own.binary_search(acl).is_err());
+        let mut new = new.map(crate::acl::Acl::encode).collect::<Result<Vec<_>>>()?;
+        crate::acl::review::check_new(cluster, &new)?;
+        // If it takes several requests, deny entries go first, and those that can lock us out last.
+        new.sort_by_key(|acl| (acl.resource_type == Kind::Cluster as i8, acl.permission_type));
+        changes.extend(new.into_iter().map(Change::Acl));
     }
     Ok(changes)
 }

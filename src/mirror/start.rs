@@ -65,6 +65,15 @@ pub fn run(args: &StartArgs) -> Result<()> {
     }
     if args.wait && !running.is_empty() {
         await_first_copy(&mut session, name, is_chosen)?;
+    }
+    // A topic that waits for its ACLs has no status yet, but only a note.
+    let mut skipped = status.not_copied.iter().filter(|note| args.wait && note.kind == "topic");
+    if let Some(note) =
+        skipped.find(|note| note.why.contains("ACL") && selector.matches(&note.name))
+    {
+        bail!("the first copy lacks {}: {}", visible(&note.name), visible(&note.why));
+    }
+    if args.wait && !running.is_empty() {
         print("the first copy is complete\n")?;
     }
     Ok(())

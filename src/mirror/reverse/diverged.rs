@@ -5,14 +5,18 @@
 
 use super::Pair;
 use super::records::{Log, config};
+use crate::acl::review;
 use crate::cli::BrokerArg;
 use crate::mirror::session::Session;
-use crate::output::Progress;
+use crate::output::{Progress, visible};
 use anyhow::{Result, bail, ensure};
 use sordini_client::admin::{NewTopic, create_topic};
 use sordini_client::consumer::Isolation::ReadCommitted;
 use sordini_client::{Codec, ErrorCode, Producer, ProducerConfig, Record, check_code, error_code};
+use sordini_core::acl::filter::pattern_code;
+use sordini_core::acl::{Acl, EVERYBODY, Kind, Operation, Pattern};
 use sordini_wire::batch::RecordView;
+use sordini_wire::message::create_acls::{AclCreation, CreateAclsRequest};
 use sordini_wire::message::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -43,6 +47,7 @@ pub fn save(pair: &mut Pair, broker: &BrokerArg, log: &Log, ranges: &[Range<i64>
     }
     let (name, there) = (name_for(&log.topic.name), &mut pair.there);
     prepare(there, &name, log)?;
+    let Protected(name) = protect(there, &log.topic.name, name)?;
     let writer = broker.connect_to(&pair.there_brokers, there.cluster.security().clone())?;
     let (idempotent, create_topic, timeout) = (true, false, there.timeout);
     // A record may have fitted its topic only because it was compressed.
@@ -76,6 +81,60 @@ fn prepare(there: &mut Session, name: &str, log: &Log) -> Result<()> {
         ensure!(config(there, name, key)? == value, "{name} lacks {key}={value} {remedy}");
     }
     Ok(())
+}
+
+/// The name of a topic that has the ACLs of the topic whose records it gets.
+struct Protected(String);
+
+/// Gives `saved` the ACLs of `topic`, except for those of a fence.
+fn protect(there: &mut Session, topic: &str, saved: String) -> Result<Protected> {
+    let (all, level) = (there.retry(review::enforced)?, there.retry(review::level)?);
+    let on = |name| all.iter().filter(move |(_, acl)| acl.pattern.covers(Kind::Topic, name));
+    let is_fenced = on(topic).any(|(_, acl)| acl.fenced_topic() == Some(topic));
+    let is_fence = |acl: &Acl| is_fenced && acl.fenced_topic().or(acl.opened_topic()).is_some();
+    let own = Vec::from_iter(on(topic).filter(|(_, acl)| !is_fence(acl)));
+    // A prefix such as `TOPIC.` covers only the saved records.
+    let reads = |acl: &Acl| matches!(acl.grant.operation, Operation::Read | Operation::Every);
+    for (_, wider) in on(&saved).filter(|(_, acl)| acl.grant.allows && reads(acl)) {
+        let is_decided = all.iter().any(|(_, acl)| {
+            [&wider.principal, &EVERYBODY].contains(&&acl.principal)
+                && reads(acl)
+                && (acl.pattern.covers(Kind::Topic, topic) && !is_fence(acl)
+                    || acl.pattern == Pattern::topic(&saved))
+        });
+        ensure!(
+            is_decided,
+            "the ACL `{}` on the old cluster would reveal records of {topic} in {saved}. Allow or \
+             deny that principal Read on {saved} there",
+            visible(&wider.to_string())
+        );
+    }
+    let mut lacking =
+        Vec::from_iter(own.iter().filter(|(_, acl)| !acl.pattern.covers(Kind::Topic, &saved)));
+    // An ineffective entry only matters as a topic's sole one, which closes it.
+    if own.iter().any(|(_, acl)| acl.refusal(level).is_none()) || on(&saved).next().is_some() {
+        for (_, acl) in lacking.extract_if(.., |(_, acl)| acl.refusal(level).is_some()) {
+            let acl = visible(&acl.to_string());
+            eprintln!("sordini: warning: {saved} does not get the ineffective ACL `{acl}`");
+        }
+    }
+    if !lacking.is_empty() {
+        let creations = lacking.iter().map(|(creation, _)| AclCreation {
+            resource_name: saved.as_str().into(),
+            resource_pattern_type: pattern_code(false),
+            ..creation.clone()
+        });
+        let request = CreateAclsRequest { creations: creations.collect(), ..Default::default() };
+        there.retry(|cluster| {
+            let results = cluster.call_controller(&request)?.results;
+            let operation = || format!("give {saved} the ACLs of {topic} on the old cluster");
+            ensure!(results.len() == lacking.len(), "cannot {}: results are missing", operation());
+            results.iter().try_for_each(|result| {
+                check_code(result.error_code, result.error_message.as_deref(), operation)
+            })
+        })?;
+    }
+    Ok(Protected(saved))
 }
 
 /// Writes what is not saved yet. Returns how many records there are, and how many it has written.

@@ -29,10 +29,10 @@ def run(source: Source, target: Target) -> None:
     source.commit(APP, GROUP, kafka.TopicPartition(TOPIC, 0, 2))
     target.create_mirror(USER)
     target.mirror("start", TOPIC)
+    grant_when_named(on_cluster(USER, "DESCRIBE"), "needs Describe on the source's cluster")
     grant_when_named(configs, "needs DescribeConfigs on it")
     grant_when_named(read, "needs Read on the source's topic")
     grant_when_named(quotas, "needs DescribeConfigs on the source's cluster")
-    grant_when_named(on_cluster(USER, "DESCRIBE"), "needs Describe on the source's cluster")
     until("describe names the group", lambda: GROUP in target.mirror("describe"), pause=1)
     source.add_acls([groups])
 
