@@ -176,6 +176,8 @@ impl Evidence {
 
     fn table(&self) -> String {
         let Evidence { runs, failed, events, simulated_s, cpu_s, .. } = self;
+        // A piece counts as one failure, however many of its seeds failed.
+        let failed = if *failed == 0 { "0".to_owned() } else { format!("at least {failed}") };
         let (hours, per_s) = (cpu_s / 3600.0, |n: f64| n / cpu_s.max(1e-9));
         let mut out = format!(
             "# Nightly simulation results\n\nWritten by `sordini sim nightly`, from new seeds \

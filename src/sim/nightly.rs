@@ -17,7 +17,7 @@ use sordini_sim::run::Report;
 use sordini_sim::scenario::FIRST_CLUSTER;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Runs the command. A part that fails does not keep the others from running.
+/// Runs the command. A part or seed that fails does not keep the others from running.
 pub fn run(args: &NightlyArgs) -> Result<Verdict> {
     let from = args.from.unwrap_or_else(fresh);
     // What cannot be written down is better known before a night than after it.
@@ -47,7 +47,7 @@ pub fn run(args: &NightlyArgs) -> Result<Verdict> {
             marks: false,
             cost: false,
             clusters,
-            keep_going: false,
+            keep_going: true,
         })?;
         if let Some(file) = &args.evidence {
             summary.evidence(from, failed).write(Evidence::before(file)?, file)?;
