@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-/// The most words that the manual may have. A word is any text between spaces.
-const WORDS_MAX: usize = 70_000;
+/// The most words of hand-written prose that the users' manual may have.
+const WORDS_MAX: usize = 45_000;
 
 fn read(page: impl AsRef<Path>) -> String {
     std::fs::read_to_string(root().join(page)).expect("the page")
@@ -122,12 +122,42 @@ fn the_index_links_every_page() {
     }
 }
 
+/// Counts the words outside code blocks. Markup without a letter or digit is no word.
+fn prose_words(page: &str) -> usize {
+    let lines: Vec<&str> = page.lines().collect();
+    let outside = lines.split(|line| line.trim_start().starts_with("```")).step_by(2).flatten();
+    let words = outside.flat_map(|line| line.split_whitespace());
+    words.filter(|word| word.contains(char::is_alphanumeric)).count()
+}
+
+#[test]
+fn code_blocks_and_markup_are_not_prose() {
+    let page = "# One\n| `two` | 3 |\n|---|---|\n- four\n  ```sh\n  not this\n  ```\nfive\n";
+    assert_eq!(prose_words(page), 5);
+}
+
 #[test]
 fn the_manual_stays_within_its_word_budget() {
-    let guides = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md"].map(read);
-    let pages = texts("docs", "md").into_iter().map(|(_, page)| page);
-    let words: usize = pages.chain(guides).map(|page| page.split_whitespace().count()).sum();
+    let exempt = ["docs/internals", "docs/apis.md", "docs/config-reference.md"];
+    let mut pages = texts("docs", "md");
+    pages.retain(|(path, _)| !exempt.iter().any(|exempt| path.starts_with(exempt)));
+    let pages = pages.into_iter().map(|(_, page)| page).chain([read("README.md")]);
+    let words: usize = pages.map(|page| prose_words(&page)).sum();
+    println!("{words} words of prose");
     assert!(words <= WORDS_MAX, "the manual has {words} words; shorten it to {WORDS_MAX}");
+}
+
+#[test]
+fn the_architecture_lists_files_that_exist() {
+    let page = read("ARCHITECTURE.md");
+    let tables = page.split("\n\n").filter(|block| block.starts_with("| files |"));
+    let cells = tables.flat_map(str::lines).filter_map(|row| row.split('|').nth(1));
+    let paths: Vec<&str> = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
+    assert!(!paths.is_empty(), "the page has no table of files");
+    for path in paths {
+        let exists = ["", "core/src"].iter().any(|base| root().join(base).join(path).exists());
+        assert!(exists, "ARCHITECTURE.md lists {path}, which does not exist");
+    }
 }
 
 /// The last column of its tables names simulator checks, test functions and files.

@@ -1,4 +1,4 @@
-//! The reference lists of the manual, generated from the tables in the code.
+//! The reference tables of the manual, generated from the tables in the code.
 //!
 //! `UPDATE_EXPECT=1 cargo test --test house manual::reference` rewrites them.
 
@@ -32,21 +32,24 @@ fn expect(path: &str, sections: &[(&str, String)]) {
     );
 }
 
-/// Breaks a text into lines of at most 100 columns, and indents all but the first.
-fn wrap(text: &str, indent: &str) -> String {
+/// Breaks a text into lines of at most 100 columns.
+fn wrap(text: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         match lines.last_mut() {
             Some(line) if line.len() + word.len() < 100 => *line += &format!(" {word}"),
-            Some(_) => lines.push(format!("{indent}{word}")),
-            None => lines.push(word.into()),
+            _ => lines.push(word.into()),
         }
     }
     lines.join("\n") + "\n"
 }
 
-fn list(items: impl Iterator<Item = String>) -> String {
-    items.map(|item| wrap(&format!("- {item}"), "  ")).collect()
+fn table<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+    let mut text = format!("| {} |\n|{}\n", header.join(" | "), "---|".repeat(N));
+    for row in rows {
+        text += &format!("| {} |\n", row.map(|cell| cell.replace('|', "\\|")).join(" | "));
+    }
+    text
 }
 
 fn code(text: &str) -> String {
@@ -69,24 +72,33 @@ fn default(row: &Row) -> String {
     }
 }
 
-/// A key with its default, and the values that it allows unless they are obvious.
-fn signature(row: &Row) -> String {
-    let values = match row.check {
-        Check::Any | Check::GzipLevel | Check::Replicas | Check::Min(0 | 1) => String::new(),
-        Check::Min(min) => format!("; at least {min}"),
-        Check::Range(min, max) => format!("; {min} to {max}"),
-        Check::OneOf(allowed) => format!("; one of {}", codes(allowed.iter().copied())),
-        Check::Each(allowed) => format!("; list of {}", codes(allowed.iter().copied())),
-        Check::Off => "; only `false`".into(),
-    };
-    let scope = if row.mode == Mode::PerBroker { "; per broker" } else { "" };
-    format!("{} ({}{values}{scope})", code(row.name), default(row))
+/// The values that a key allows, unless they are obvious.
+fn values(row: &Row) -> Option<String> {
+    Some(match row.check {
+        Check::Any | Check::GzipLevel | Check::Replicas | Check::Min(0 | 1) => return None,
+        Check::Min(min) => format!("at least {min}"),
+        Check::Range(min, max) => format!("{min} to {max}"),
+        Check::OneOf(allowed) => format!("one of {}", codes(allowed.iter().copied())),
+        Check::Each(allowed) => format!("a list of {}", codes(allowed.iter().copied())),
+        Check::Off => "only `false`".into(),
+    })
 }
 
+/// A key with its default and values, for use within a cell.
+fn signature(row: &Row) -> String {
+    let values = values(row).map(|values| format!("; {values}")).unwrap_or_default();
+    format!("{} ({}{values})", code(row.name), default(row))
+}
+
+const KEY_COLUMNS: [&str; 3] = ["key", "default", "description"];
+
 /// A key, what it does, and the broker keys that belong to it.
-fn entry(row: &Row, related: &[String]) -> String {
-    let entry = format!("{}: {}", signature(row), description(row.doc));
-    if related.is_empty() { entry } else { format!("{entry} Broker: {}.", related.join(", ")) }
+fn entry(row: &Row, related: &[String]) -> [String; 3] {
+    let mut sentences = vec![description(row.doc)];
+    sentences.extend(values(row).map(|values| format!("Values: {values}.")));
+    sentences.extend((row.mode == Mode::PerBroker).then(|| "Set per broker.".to_owned()));
+    sentences.extend((!related.is_empty()).then(|| format!("Broker: {}.", related.join(", "))));
+    [code(row.name), default(row), sentences.join(" ")]
 }
 
 /// The broker keys of all tables, sorted by name.
@@ -96,10 +108,13 @@ fn broker_keys() -> impl Iterator<Item = &'static Row> {
 }
 
 fn topic_keys() -> String {
-    list(TOPIC.iter().map(|row| {
-        let sources: Vec<_> = row.sources.iter().map(|(key, _)| code(key)).collect();
-        entry(row, &sources)
-    }))
+    table(
+        KEY_COLUMNS,
+        TOPIC.iter().map(|row| {
+            let sources: Vec<_> = row.sources.iter().map(|(key, _)| code(key)).collect();
+            entry(row, &sources)
+        }),
+    )
 }
 
 /// The broker keys with the default and the bounds of a group key.
@@ -108,11 +123,15 @@ fn keys_of_group_key(row: &GroupRow) -> [&'static str; 3] {
 }
 
 fn group_keys() -> String {
-    list(GROUP.iter().map(|row| {
-        let related = keys_of_group_key(row).map(|key| broker_keys().find(|row| row.name == key));
-        let related: Vec<_> = related.into_iter().flatten().map(signature).collect();
-        entry(&row.spec(), &related)
-    }))
+    table(
+        KEY_COLUMNS,
+        GROUP.iter().map(|row| {
+            let related =
+                keys_of_group_key(row).map(|key| broker_keys().find(|row| row.name == key));
+            let related: Vec<_> = related.into_iter().flatten().map(signature).collect();
+            entry(&row.spec(), &related)
+        }),
+    )
 }
 
 /// Whether the row of a topic key already says everything about this broker key.
@@ -133,10 +152,10 @@ fn obeyed_keys(is_dynamic: bool) -> String {
     let rows = broker_keys()
         .filter(|row| row.fate == Fate::Obeyed && row.is_dynamic() == is_dynamic)
         .filter(|row| !repeats_topic_key(row) && !repeats_group_key(row));
-    list(rows.map(|row| entry(row, &[])))
+    table(KEY_COLUMNS, rows.map(|row| entry(row, &[])))
 }
 
-/// Lists keys with their reasons, an item for each distinct reason.
+/// Lists keys with their reasons, a row for each distinct reason.
 fn by_reason(keys: impl Iterator<Item = (String, &'static str)>) -> String {
     let mut reasons = BTreeMap::<&str, Vec<String>>::new();
     for (key, reason) in keys {
@@ -144,37 +163,34 @@ fn by_reason(keys: impl Iterator<Item = (String, &'static str)>) -> String {
     }
     let mut items: Vec<_> = reasons
         .into_iter()
-        .map(|(reason, keys)| format!("{}: {}.", keys.join(", "), description(reason)))
+        .map(|(reason, keys)| [keys.join(", "), description(reason) + "."])
         .collect();
     items.sort();
-    list(items.into_iter())
+    table(["keys", "reason"], items.into_iter())
 }
 
 fn restricted_keys() -> String {
-    list(broker_keys().filter_map(|row| {
-        let Fate::Fixed(satisfied) = row.fate else { return None };
-        let accepted = match satisfied {
-            Satisfied::Default => default(row),
-            Satisfied::Also(others) => {
-                format!("{}, {}", default(row), codes(others.iter().copied()))
-            }
-            Satisfied::AtMost(max) => format!("at most {max}"),
-            Satisfied::AtLeast(min) => format!("at least {min}"),
-            Satisfied::All => "any".into(),
-        };
-        Some(format!("{} ({accepted})", code(row.name)))
-    }))
+    table(
+        ["key", "accepted values", "reason"],
+        broker_keys().filter_map(|row| {
+            let Fate::Fixed(satisfied) = row.fate else { return None };
+            let accepted = match satisfied {
+                Satisfied::Default => default(row),
+                Satisfied::Also(others) => {
+                    format!("{}, {}", default(row), codes(others.iter().copied()))
+                }
+                Satisfied::AtMost(max) => format!("at most {max}"),
+                Satisfied::AtLeast(min) => format!("at least {min}"),
+                Satisfied::All => "any".into(),
+            };
+            Some([code(row.name), accepted, description(row.doc)])
+        }),
+    )
 }
 
-fn warned_keys() -> String {
-    let rows = broker_keys().filter(|row| row.fate == Fate::Warned);
+fn ignored_keys(fate: Fate) -> String {
+    let rows = broker_keys().filter(|row| row.fate == fate);
     by_reason(rows.map(|row| (code(row.name), row.doc)))
-}
-
-/// Only the names: `sordini config check` gives the reasons for the keys that a file has.
-fn irrelevant_keys() -> String {
-    let rows = broker_keys().filter(|row| row.fate == Fate::Irrelevant);
-    wrap(&codes(rows.map(|row| row.name)), "")
 }
 
 #[test]
@@ -185,8 +201,8 @@ fn the_configuration_reference_matches_the_key_tables() {
         ("dynamic keys", obeyed_keys(true)),
         ("static keys", obeyed_keys(false)),
         ("restricted keys", restricted_keys()),
-        ("warned keys", warned_keys()),
-        ("irrelevant keys", irrelevant_keys()),
+        ("warned keys", ignored_keys(Fate::Warned)),
+        ("irrelevant keys", ignored_keys(Fate::Irrelevant)),
     ];
     expect("docs/config-reference.md", &sections);
 }
@@ -207,12 +223,12 @@ fn the_api_reference_matches_the_api_table() {
             names.collect::<Vec<_>>().join(" or ")
         });
         let acls = acls.collect::<Vec<_>>().join("; ");
-        let api = format!("**{}** ({}) v{}", row.name, row.key, versions(&row.versions));
-        if acls.is_empty() { api } else { format!("{api}: {acls}") }
+        [row.name.to_string(), row.key.to_string(), versions(&row.versions), acls]
     });
     let unsupported = APIS.iter().filter(|known| api::row(known.key.0).is_none());
     let unsupported = unsupported.map(|known| format!("{} ({})", known.name, known.key.0));
-    let unsupported = wrap(&unsupported.collect::<Vec<_>>().join(", "), "");
-    let sections = [("supported", list(supported)), ("unsupported", unsupported)];
+    let unsupported = wrap(&unsupported.collect::<Vec<_>>().join(", "));
+    let supported = table(["API", "key", "versions", "ACLs"], supported);
+    let sections = [("supported", supported), ("unsupported", unsupported)];
     expect("docs/apis.md", &sections);
 }
