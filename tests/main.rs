@@ -88,5 +88,6 @@ mod tiers;
 mod tour;
 mod transaction_kill;
 mod unclean;
+mod versions;
 mod watch;
 mod wire;

@@ -158,6 +158,8 @@ pub fn page(
     remote::write(&mut text, broker, &partitions);
     remote::status(&mut text, report.store_status());
     of_groups(&mut text, &groups.collect::<Vec<_>>(), &offsets.collect::<Vec<_>>());
+    text.family("sordini_build_info", "gauge", "Always 1; the label has the node's release.");
+    text.sample("sordini_build_info", &[("version", &env!("CARGO_PKG_VERSION"))], 1);
     text.one("sordini_ready", "gauge", "1 while the broker is ready.", u8::from(is_ready));
     cluster::write(&mut text, broker, report);
     if let Some(status) = report.balance_status() {

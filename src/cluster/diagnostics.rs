@@ -73,7 +73,8 @@ pub fn run(args: &DiagnosticsArgs) -> Result<()> {
     let mut bundle = Bundle { parts, missing: Vec::new() };
     let mut has_quorum = true;
     bundle.add("cluster", |missing| {
-        let survey = survey::take(&args.broker, Configs::Skip)?;
+        let mut survey = survey::take(&args.broker, Configs::Skip)?;
+        status::versions::add(&mut survey);
         let down = survey.nodes.iter().filter(|(_, node)| node.address.is_none());
         missing.extend(down.map(|(id, _)| format!("node {id} is down")));
         has_quorum = survey.controller.is_some();

@@ -1,6 +1,7 @@
 //! `sordini cluster`: the nodes, what they lead and hold, and the partitions that are unhealthy.
 
 pub mod survey;
+pub mod versions;
 
 use crate::cli::BrokerArg;
 use crate::output::{count, json_text, print, table, visible};
@@ -8,6 +9,7 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::{Value, json};
 use sordini_core::metadata::is_internal;
+use std::io::{IsTerminal, stdout};
 use survey::{Configs, Node, Partition, Survey};
 
 /// How many partitions the text names; JSON has all.
@@ -27,16 +29,24 @@ pub struct StatusArgs {
     /// Print JSON
     #[arg(long)]
     json: bool,
+    /// Show each node's version, as is the default on a terminal and in JSON
+    #[arg(long)]
+    versions: bool,
     #[command(flatten)]
     broker: BrokerArg,
 }
 
 /// Runs the command.
 pub fn run(args: &StatusArgs) -> Result<()> {
-    let survey = survey::take(&args.broker, Configs::Skip)?;
+    let mut survey = survey::take(&args.broker, Configs::Skip)?;
+    // Scripts may rely on the table's columns.
+    let has_versions = args.versions || args.json || stdout().is_terminal();
+    if has_versions {
+        versions::add(&mut survey);
+    }
     Ok(print(&match args.json {
         true => json_text(as_json(&survey)),
-        false => text(&survey),
+        false => text(&survey, has_versions),
     })?)
 }
 
@@ -66,7 +76,7 @@ pub fn as_json(survey: &Survey) -> Value {
         json!({ "id": id, "address": node.address, "rack": node.rack, "leads": leads,
                 "replicas": replicas, "behind": behind, "metadata": node.role,
                 "state": if node.address.is_some() { "up" } else { "down" },
-                "last_address": node.last_address,
+                "last_address": node.last_address, "version": node.version,
                 "metadata_lag": node.lag, "impairment": node.impairment })
     };
     let partition = |(state, of): (usize, &Partition)| {
@@ -89,7 +99,7 @@ pub fn as_json(survey: &Survey) -> Value {
     })
 }
 
-fn text(survey: &Survey) -> String {
+fn text(survey: &Survey, has_versions: bool) -> String {
     let row = |(id, node): (&i32, &Node)| {
         let mut row = vec![
             id.to_string(),
@@ -106,11 +116,15 @@ fn text(survey: &Survey) -> String {
             (Some(_), _, Some(_)) => "impaired".to_owned(),
             (Some(_), _, None) => "up".to_owned(),
         });
+        if has_versions {
+            row.push(visible(node.version.as_deref().unwrap_or("-")));
+        }
         row
     };
     let rows: Vec<Vec<String>> = survey.nodes.iter().map(row).collect();
-    let headings =
-        ["node", "address", "rack", "leads", "replicas", "behind", "metadata", "lag", "state"];
+    let mut headings =
+        vec!["node", "address", "rack", "leads", "replicas", "behind", "metadata", "lag", "state"];
+    headings.extend(has_versions.then_some("version"));
     let sections = [
         format!("cluster {}\n", visible(&survey.cluster_id)),
         table(&headings, &rows),

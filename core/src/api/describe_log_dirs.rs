@@ -5,7 +5,7 @@
 //!
 //! Null asks for all topics. What is asked for and not there is left out; nothing is refused.
 //!
-//! A request with [`TRAFFIC_TAG`] or [`REMOTE_TAG`] gets more figures in that tagged field.
+//! A request with [`TRAFFIC_TAG`], [`REMOTE_TAG`] or [`VERSION_TAG`] gets more in that tagged field.
 
 use crate::acl::Operation;
 use crate::metadata::Topic;
@@ -25,6 +25,15 @@ use sordini_wire::message::describe_log_dirs::{
 pub const TRAFFIC_TAG: u32 = 10_000;
 /// Sordini's extension. A partition has its bytes in the object store, as a big-endian `u64`.
 pub const REMOTE_TAG: u32 = 10_001;
+/// Sordini's extension. A directory has the node's release as text, such as `0.6.0`. It is not in
+/// ApiVersions, which a client can send before it has logged in.
+pub const VERSION_TAG: u32 = 10_002;
+
+/// The release of the node that described a directory, if it was asked for and reported.
+pub fn version_of(directory: &DescribeLogDirsResult) -> Option<String> {
+    let field = directory.unknown_tags.as_slice().iter().find(|one| one.tag == VERSION_TAG)?;
+    String::from_utf8(field.data.to_vec()).ok()
+}
 
 /// The extensions that a request asks for.
 #[derive(Clone, Copy)]
@@ -63,6 +72,9 @@ pub fn answer(admin: &Admin<'_>, request: &DescribeLogDirsRequest) -> DescribeLo
     };
     if extensions.traffic {
         result.unknown_tags.insert(TRAFFIC_TAG, numbers(&[admin.now.mono.0 / 1_000_000]));
+    }
+    if has(VERSION_TAG) {
+        result.unknown_tags.insert(VERSION_TAG, Bytes::from(env!("CARGO_PKG_VERSION")));
     }
     DescribeLogDirsResponse { results: vec![result], ..DescribeLogDirsResponse::default() }
 }

@@ -42,7 +42,7 @@ pub fn overview(
     let is_privileged = survey.may_describe_cluster("Disks and the conditions of brokers")?;
     let up = conditions.iter().filter(|(_, condition)| is_privileged && condition.is_some());
     let disks = survey.each("Disk figures", up.map(|(id, _)| (*id, ())).collect(), |link, ()| {
-        log_dirs::describe(link, &[], Extra::Nothing)
+        log_dirs::describe(link, &[], Extra::Version)
     });
     let responds = |(node, _): (NodeId, _)| disks.contains_key(&node.0);
     let marks = own.cluster.controller.is_some_and(responds).then(|| balance::marks(survey));
@@ -67,6 +67,7 @@ pub fn overview(
             "id": id, "state": state, "marks": marks.as_ref().and_then(|marks| marks.get(id)),
             "address": address.map(|one| format!("{}:{}", one.host, one.port)),
             "rack": known.and_then(|one| one.rack.as_deref()),
+            "version": disk.and_then(|disk| disk.version.as_deref()),
             "leaders": count(&|one| one.leader == Some(*id)),
             "replicas": count(&|one| one.replicas.contains(id)),
             "disk_free": long(disk.and_then(|disk| disk.free_bytes)),

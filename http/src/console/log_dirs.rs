@@ -5,7 +5,7 @@ use super::survey::Survey;
 use anyhow::Result;
 use bytes::Bytes;
 use sordini_client::{Connection, TopicPartition, check_code};
-use sordini_core::api::describe_log_dirs::{REMOTE_TAG, TRAFFIC_TAG};
+use sordini_core::api::describe_log_dirs::{REMOTE_TAG, TRAFFIC_TAG, VERSION_TAG, version_of};
 use sordini_wire::message::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
 use sordini_wire::table::UnknownTags;
 use std::collections::BTreeMap;
@@ -22,6 +22,8 @@ pub enum Extra {
     Traffic,
     /// [`Replica::remote_bytes`].
     Remote,
+    /// [`Directory::version`].
+    Version,
 }
 
 /// The log directory of a node.
@@ -37,6 +39,8 @@ pub struct Directory {
     pub is_cordoned: bool,
     /// Since when the node's counters run.
     pub uptime_ms: Option<u64>,
+    /// The node's release.
+    pub version: Option<String>,
     /// Those of the requested partitions that it has.
     pub replicas: BTreeMap<TopicPartition, Replica>,
 }
@@ -80,11 +84,13 @@ pub fn describe(link: &mut Connection, ids: &[&TopicPartition], extra: Extra) ->
         match extra {
             Extra::Nothing => {}
             Extra::Traffic => request.unknown_tags.insert(TRAFFIC_TAG, Bytes::new()),
+            Extra::Version => request.unknown_tags.insert(VERSION_TAG, Bytes::new()),
             Extra::Remote => request.unknown_tags.insert(REMOTE_TAG, Bytes::new()),
         }
         let response = link.call(&request)?;
         check_code(response.error_code, None, || "describe the log directory".into())?;
         for directory in response.results {
+            found.version = version_of(&directory);
             found.path = directory.log_dir.to_string();
             found.free_bytes = Some(directory.usable_bytes).filter(|bytes| *bytes >= 0);
             found.total_bytes = Some(directory.total_bytes).filter(|bytes| *bytes >= 0);

@@ -40,6 +40,8 @@ pub struct Survey {
     pub cluster_id: String,
     /// The node that was asked.
     pub source: String,
+    /// The TLS and SASL settings with which it was asked.
+    pub security: Security,
     /// None if no node that responds is in contact with a controller.
     pub controller: Option<i32>,
     pub nodes: BTreeMap<i32, Node>,
@@ -58,6 +60,8 @@ pub struct Node {
     /// Where it was last, if it is down.
     pub last_address: Option<String>,
     pub rack: Option<String>,
+    /// Its release. Only [`super::versions::add`] sets it.
+    pub version: Option<String>,
     /// Its role in the metadata quorum.
     pub role: &'static str,
     /// Records of the metadata log that it lacks.
@@ -155,7 +159,8 @@ fn from_node(address: &Address, security: &Security, configs: Configs) -> Result
         sleep(CATCH_UP);
         quorum = describe_quorum(connection)?.0;
     }
-    let mut survey = Survey { source: address.to_string(), ..Survey::default() };
+    let mut survey =
+        Survey { source: address.to_string(), security: security.clone(), ..Survey::default() };
     survey.add_quorum(&quorum, committed);
     survey.add_brokers(connection)?;
     // A node without a quorum closes the connection after this response.

@@ -38,6 +38,7 @@ import {
  * @property {string[] | null} marks
  * @property {string | null} address
  * @property {string | null} rack
+ * @property {string | null} version
  * @property {number | null} leaders
  * @property {number | null} replicas
  * @property {Long | null} disk_free
@@ -184,6 +185,7 @@ function brokers(route, { brokers: all, controller }) {
     ["Replicas", (one) => count(one.replicas), "number", "-replicas"],
     ...(all.some((one) => one.rates) ? RATE_COLUMNS : []),
     ["Free disk", freeSpace, "number", "disk_free"],
+    ["Version", (one) => one.version ?? UNKNOWN, "word"],
   ];
   return table("Brokers", all, columns, undefined, route);
 }
