@@ -261,8 +261,8 @@ class Writer:
                 return 0
 
         def is_offloaded(offset: int) -> bool:
-            logs = self.data.glob(f"{'*/' if self.nodes > 1 else ''}trickle-0/*.log")
-            return any(int(path.name[:20]) > offset for path in logs)
+            topic = json.loads(self.state.run("topic", "describe", "trickle", "--json"))
+            return bool(topic["partitions"][0].get("first_local_offset", 0) > offset)
 
         while most_in_a_chunk() < 2:
             record = Record(int(time.time() * 1000), None, b"<drop>", [])

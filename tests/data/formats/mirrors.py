@@ -117,12 +117,12 @@ class Fixture:
         """`stopping` never gets its fence, and `sealing` never its last look at the source."""
         if not request.startswith(UPDATE_FEATURES):
             return False
-        if b"sealing" in request:
+        if b"sealing" in request and not self.is_sealing.is_set():
             time.sleep(2)
             if "once more" in str(self.status("sealing")["stop_progress"]):
                 self.is_sealing.set()
             return self.is_sealing.is_set()
-        return b"stopping" in request
+        return b"stopping" in request or b"sealing" in request
 
     def copy(self, name: str, without: str = "acls,quotas,schemas") -> None:
         self.there(f"topic create {name} --partitions 1 --config retention.ms=-1")
