@@ -73,6 +73,26 @@ fn after_a_forced_stop_the_old_clusters_own_records_are_saved_before_it_copies_a
 }
 
 #[test]
+fn a_protected_topic_that_has_diverged_is_refused_before_anything_is_changed() {
+    let dir = scratch();
+    let (old, new) = pair(dir.path(), [&[], &[]]);
+    // The key is each cluster's own, so a copy takes it too.
+    for side in [&old, &new] {
+        side.ok("topic alter orders --set deletion.protection=true");
+    }
+    new.ok("mirror stop old --force --yes");
+    has(&new.refused("topic delete orders"), &["deletion.protection"]);
+    old.put("orders", 10..14);
+    let before = (old.mirrors(), old.ok("topic list"));
+    has(&new.refused("mirror reverse old --yes"), &["deletion.protection=true"]);
+    assert_eq!((old.mirrors(), old.ok("topic list")), before);
+    old.put("orders", 14..15);
+    old.ok("topic alter orders --unset deletion.protection");
+    new.ok("mirror reverse old --yes");
+    assert_eq!(old.records("orders.diverged").len(), 5);
+}
+
+#[test]
 fn records_that_an_interrupted_reverse_has_saved_are_not_saved_again() {
     let dir = scratch();
     let (old, new) = pair(dir.path(), [&["--set", "delete.topic.enable=false"], &[]]);

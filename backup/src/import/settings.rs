@@ -10,6 +10,7 @@ use sordini_core::config::fate::Verdict;
 use sordini_core::config::remote::REMOTE_ENABLE;
 use sordini_core::config::table;
 use sordini_core::config::{group, throttle};
+use sordini_core::metadata::settings::DELETION_PROTECTION;
 use sordini_core::metadata::settings::Settings;
 use sordini_core::metadata::{
     FeatureLevel, Metadata, MetadataRecord, Resource, ResourceKind, is_internal,
@@ -223,6 +224,12 @@ pub fn enter_topic(
         match table::topic(key).is_some_and(|row| row.parse(value).is_ok()) {
             _ if NOT_CARRIED.contains(&key.as_str()) => {
                 notes.push(format!("{name}: {key}={value} was skipped"));
+            }
+            true if key == DELETION_PROTECTION
+                && let Err(why) =
+                    metadata.require_level(FeatureLevel::DELETION_PROTECTION, key) =>
+            {
+                notes.push(format!("{name}: {key}={value} was skipped: {why}"));
             }
             true => set(metadata, &Resource::topic(name), key, value)?,
             false => notes.push(format!("{name}: {key}={value} is not supported and was skipped")),

@@ -9,7 +9,7 @@ use super::refusal::Refusal;
 use crate::acl::{CLUSTER, Kind, Operation};
 use crate::config::table;
 use crate::metadata::draft::Admin;
-use crate::metadata::settings::Settings;
+use crate::metadata::settings::{DELETION_PROTECTION, Settings};
 use crate::metadata::{Resource, ResourceKind};
 use bytes::Bytes;
 use sordini_btree::BTreeMap;
@@ -124,7 +124,11 @@ fn alter(
     let pair = |c: &sordini_wire::message::alter_configs::AlterableConfig| {
         (c.name.to_string(), c.value.as_deref().unwrap_or_default().to_owned())
     };
-    let new: Settings = asked.configs.iter().map(pair).collect();
+    let mut new: Settings = asked.configs.iter().map(pair).collect();
+    // A tool that does not know the key must not lift the protection by omitting it.
+    if resource.kind == ResourceKind::Topic && admin.metadata().is_protected(&resource.name) {
+        new.entry(DELETION_PROTECTION.into()).or_insert_with(|| "true".into());
+    }
     settle(admin, &resource, &new, validate_only)
 }
 

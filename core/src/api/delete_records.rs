@@ -2,7 +2,7 @@
 //!
 //! 2: flexible. Offset -1 means the high watermark. The answer carries the new log start once it is durable; segments wholly
 //! below it are removed in the background. Refused with POLICY_VIOLATION on topics that are only compacted,
-//! and on copies.
+//! on copies, and with `deletion.protection`.
 
 use super::{Stop, due, wait_for_room};
 use crate::acl::{Kind, Operation};
@@ -91,7 +91,10 @@ fn delete(
         return (result(-1, ErrorCode::NOT_LEADER_OR_FOLLOWER), None);
     }
     let config = &node.replicas.partition(log).config;
-    if config.cleanup_compact && !config.cleanup_delete || node.replicas.is_copy(log) {
+    if config.cleanup_compact && !config.cleanup_delete
+        || node.replicas.is_copy(log)
+        || node.metadata().is_protected(topic)
+    {
         return (result(-1, ErrorCode::POLICY_VIOLATION), None);
     }
     let to = match offset {

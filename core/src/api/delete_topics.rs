@@ -5,12 +5,13 @@
 //!
 //! Refused per topic: name and id together, or neither; a name or an id that comes twice, in whatever way
 //! (INVALID_REQUEST); an unknown name, an unknown id; all where `delete.topic.enable` is false. A full disk
-//! refuses nothing: deletion makes room.
+//! refuses nothing: deletion makes room. A topic with `deletion.protection` gets POLICY_VIOLATION.
 
 use super::refusal::Refusal;
 use crate::acl::{Kind, Operation};
 use crate::metadata::TopicId;
 use crate::metadata::draft::Admin;
+use crate::metadata::settings::DELETION_PROTECTION;
 use sordini_btree::BTreeMap;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::delete_topics::{
@@ -47,6 +48,7 @@ pub fn answer(
     for (id, name) in wanted {
         let partitions = admin.metadata().topic_by_id(id).map_or(0, |t| t.partitions.len());
         let done = match admin.config.delete_topic {
+            true if admin.metadata().is_protected(&name) => Err(protected(&name)),
             true if let Some(why) = admin.metadata().refusal_of_deletion(id) => {
                 Err(Refusal::new(ErrorCode::POLICY_VIOLATION, why))
             }
@@ -157,6 +159,14 @@ fn resolve(
 /// A code with its own words.
 fn plain(code: ErrorCode) -> Refusal {
     Refusal::new(code, code.message())
+}
+
+fn protected(name: &str) -> Refusal {
+    let why = format!(
+        "the topic has {DELETION_PROTECTION}=true; lift that with `sordini topic alter {name} \
+         --unset {DELETION_PROTECTION}`"
+    );
+    Refusal::new(ErrorCode::POLICY_VIOLATION, why)
 }
 
 /// Nothing is deleted here; old clients do not know the code for it.

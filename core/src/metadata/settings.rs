@@ -5,7 +5,7 @@
 
 use super::draft::Admin;
 use super::members::nodes::{CORDONED, DECOMMISSION, is_true};
-use super::{FeatureLevel, MetadataRecord, NodeId, Resource, ResourceKind};
+use super::{FeatureLevel, Metadata, MetadataRecord, NodeId, Resource, ResourceKind};
 use crate::base::balance;
 use crate::config::balance::{self as balance_keys, MODE};
 use crate::config::broker::{BrokerConfig, GivenError};
@@ -21,6 +21,9 @@ use std::collections::BTreeMap;
 
 /// What is set on a resource.
 pub type Settings = BTreeMap<String, String>;
+
+/// The topic key that forbids DeleteTopics and DeleteRecords.
+pub const DELETION_PROTECTION: &str = "deletion.protection";
 
 /// Why settings cannot be altered. The words are for people, most of them Kafka's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -90,6 +93,13 @@ pub enum AlterError {
     /// Kafka keeps the number that says what acks=all means (KIP-966).
     #[error("{0}")]
     InsyncReplicas(&'static str),
+}
+
+impl Metadata {
+    /// Whether a topic has [`DELETION_PROTECTION`].
+    pub fn is_protected(&self, topic: &str) -> bool {
+        self.configs(&Resource::topic(topic)).get(DELETION_PROTECTION).is_some_and(|v| is_true(v))
+    }
 }
 
 impl Admin<'_> {
@@ -213,6 +223,11 @@ impl Admin<'_> {
             new.keys().map(String::as_str).filter(is_set).find(|k| balance_keys::is_key(k))
         {
             let required = self.metadata().require_level(FeatureLevel::BALANCING, key);
+            required.map_err(SettingsError::Level)?;
+        }
+        if is_set(&DELETION_PROTECTION) {
+            let level = FeatureLevel::DELETION_PROTECTION;
+            let required = self.metadata().require_level(level, DELETION_PROTECTION);
             required.map_err(SettingsError::Level)?;
         }
         let key = table::RESIZING_KEYS.into_iter().find(is_set).filter(|_| self.nodes.len() > 1);

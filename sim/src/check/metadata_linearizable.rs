@@ -22,8 +22,8 @@ pub const ROW: Check = Check {
 /// More possibilities than this are not followed.
 const POSSIBLE_MAX: usize = 4096;
 
-/// Partitions of a topic, if there is one.
-type State = Option<i32>;
+/// Partitions of a topic, if there is one, and whether it has `deletion.protection`.
+type State = (Option<i32>, bool);
 
 /// Operations under way, each with the bit that says that it has happened.
 #[derive(Default)]
@@ -71,13 +71,16 @@ fn linearizable(ops: &[Op], looks: &mut Looks) -> Result<(), Op> {
     let mut moments: Vec<(u64, usize, bool)> = begins.chain(ends).collect();
     moments.sort_unstable();
     let mut under_way = UnderWay::default();
-    let mut possible: BTreeSet<(State, u128)> = BTreeSet::from([(None, 0)]);
+    let mut possible: BTreeSet<(State, u128)> = BTreeSet::from([((None, false), 0)]);
     let all = moments.len();
     for (done, (_, n, is_end)) in moments.into_iter().enumerate() {
         let mut give_up = || looks.excused += (all - done) as u64;
         if !is_end {
             // What looks and was not answered changes nothing.
-            let looks = matches!(ops[n].act, Act::Describe | Act::TryCreate(_) | Act::TryGrow(_));
+            let looks = matches!(
+                ops[n].act,
+                Act::Describe | Act::TryCreate(_) | Act::TryGrow(_) | Act::Trim
+            );
             let counts = !looks || ops[n].ended.is_some();
             if counts && !under_way.begin(n) {
                 give_up();
@@ -112,9 +115,19 @@ fn linearizable(ops: &[Op], looks: &mut Looks) -> Result<(), Op> {
 }
 
 /// The state after an operation that had this answer in this state; none if it could not have had it.
-fn after(state: State, op: &Op) -> Option<State> {
-    let told = op.ended.map(|(_, told)| told);
-    match (op.act, told.unwrap_or(Told::Done), state) {
+fn after(state @ (count, is_protected): State, op: &Op) -> Option<State> {
+    match (op.act, op.ended.map_or(Told::Done, |(_, told)| told)) {
+        (Act::Protect(wanted), Told::Done) => count.map(|_| (count, wanted)),
+        (Act::Protect(_), Told::Missing) => count.is_none().then_some(state),
+        (Act::Delete | Act::Trim, Told::Protected) => is_protected.then_some(state),
+        (Act::Delete | Act::Trim, Told::Done) if is_protected => None,
+        (Act::Trim, Told::Done) => count.map(|_| state),
+        (act, told) => Some((partitions_after(count, act, told)?, is_protected)),
+    }
+}
+
+fn partitions_after(state: Option<i32>, act: Act, told: Told) -> Option<Option<i32>> {
+    match (act, told, state) {
         (Act::Create(count), Told::Done, None) => Some(Some(count)),
         (Act::TryCreate(_), Told::Done, None) => Some(state),
         (Act::Create(_) | Act::TryCreate(_), Told::Exists, Some(_)) => Some(state),

@@ -18,6 +18,10 @@ pub enum Act {
     TryCreate(i32),
     /// Could there be so many partitions?
     TryGrow(i32),
+    /// This value of `deletion.protection`.
+    Protect(bool),
+    /// DeleteRecords below offset 0. Nothing changes.
+    Trim,
 }
 
 /// What somebody was told.
@@ -33,6 +37,8 @@ pub enum Told {
     NotMore,
     /// So many partitions, or no topic.
     Is(Option<i32>),
+    /// The topic has `deletion.protection`.
+    Protected,
 }
 
 /// An operation. Without an end it may have happened at any time after its beginning, or not at all.

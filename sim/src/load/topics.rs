@@ -5,23 +5,30 @@
 //! could have said so is for the check of metadata.
 //!
 //! Parameters: `names` (3), how many topics they share; `lists` (false), whether requests name
-//! several.
+//! several; `protects` (false), whether they set and lift `deletion.protection`.
 
 use super::single::Single;
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::ledger::admin::{Act, Told};
+use crate::routing::Destination;
 use crate::scenario::{BadInput, Params};
+use sordini_core::metadata::settings::DELETION_PROTECTION;
+use sordini_core::metadata::{FeatureLevel, ResourceKind};
 use sordini_wire::message::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
 };
 use sordini_wire::message::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
 };
+use sordini_wire::message::delete_records::{
+    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
+};
 use sordini_wire::message::delete_topics::{
     DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
+use sordini_wire::message::incremental_alter_configs::IncrementalAlterConfigsResponse;
 use sordini_wire::message::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use sordini_wire::primitive::{Reader, Str};
 use std::sync::Arc;
@@ -33,6 +40,7 @@ pub const ROW: Row = Row {
     parameters: &[
         ("names", "3", "number of shared topics"),
         ("lists", "false", "name several topics per request"),
+        ("protects", "false", "set and lift deletion.protection, and delete records"),
     ],
     make,
     draw,
@@ -42,6 +50,7 @@ pub const ROW: Row = Row {
 struct Topics {
     names: u64,
     lists: bool,
+    protects: bool,
     /// With the number of each in the ledger.
     at_hand: Single<Wish, Vec<usize>>,
 }
@@ -56,11 +65,13 @@ struct Wish {
 fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     let names = params.number("names", 1..100)?.unwrap_or(3);
     let lists = params.flag("lists")?.unwrap_or(false);
-    Ok(Arc::new(Topics { names, lists, at_hand: Single::default() }))
+    let protects = params.flag("protects")?.unwrap_or(false);
+    Ok(Arc::new(Topics { names, lists, protects, at_hand: Single::default() }))
 }
 
 fn draw(chance: &mut Chance) -> String {
-    format!("names = {}\nlists = {}\n", chance.pick(&[1, 3, 10]), chance.odds(3, 4))
+    let (names, lists) = (*chance.pick(&[1, 3, 10]), chance.odds(3, 4));
+    format!("names = {names}\nlists = {lists}\nprotects = {}\n", chance.odds(1, 2))
 }
 
 fn text(number: u16) -> Str {
@@ -75,6 +86,11 @@ impl Load for Topics {
     fn sample(&mut self, ctx: &mut ClientContext<'_>) {
         if !self.at_hand.begins(ctx) {
             return;
+        }
+        if self.protects && ctx.chance.odds(1, 3) {
+            let act = *ctx.chance.pick(&[Act::Protect(true), Act::Protect(false), Act::Trim]);
+            let names = vec![ctx.chance.below(self.names) as u16];
+            return self.at_hand.want(Wish { names, act });
         }
         let count = 1 + ctx.chance.below(4) as i32;
         let act = match ctx.chance.below(if self.lists { 10 } else { 8 }) {
@@ -156,6 +172,21 @@ impl Load for Topics {
                 };
                 ctx.ask(&request, version, 0)
             }
+            Act::Protect(wanted) => {
+                let topic = (ResourceKind::Topic.code(), &*names[0]);
+                let request =
+                    wire::set_configs(topic, &[(DELETION_PROTECTION, wanted.to_string())]);
+                ctx.ask(&request, 1, 0)
+            }
+            Act::Trim => {
+                let (name, partitions) =
+                    (names[0].clone(), vec![DeleteRecordsPartition::default()]);
+                let topics = vec![DeleteRecordsTopic { name, partitions, ..Default::default() }];
+                let timeout_ms = self.timeout_ms(ctx);
+                let request = DeleteRecordsRequest { topics, timeout_ms, ..Default::default() };
+                // The topic may not exist, and a lookup of its leader would then never end.
+                Ask { to: Destination::Any, ..ctx.ask(&request, 2, 0) }
+            }
             Act::Describe => {
                 let topic = |name| MetadataRequestTopic { name: Some(name), ..Default::default() };
                 let request = MetadataRequest {
@@ -183,7 +214,27 @@ impl Load for Topics {
         let mut all = Outcome::Success;
         for (name, number) in names.iter().map(|name| text(*name)).zip(numbers) {
             let found = answers.iter().find(|(of, ..)| *of == name).map(|(_, code, n)| (*code, *n));
+            let level = FeatureLevel::DELETION_PROTECTION;
             let told = match (act, found) {
+                (Act::Protect(_), Some((0, _))) if ctx.ledger.releases.drafted < level => {
+                    let what = format!("{DELETION_PROTECTION} was set below its level");
+                    return Err(Failure::new("levels_kept", what));
+                }
+                (Act::Protect(_), Some((40, _)))
+                    if ctx.ledger.releases.may_lack(level, asked.at) =>
+                {
+                    ctx.ledger.tolerates("a request above the feature level", true);
+                    ctx.ledger.admin.discard(*number);
+                    all = Outcome::Refused(40);
+                    continue;
+                }
+                (Act::Protect(_), Some((3, _))) => Told::Missing,
+                (Act::Delete | Act::Trim, Some((44, _))) if self.protects => Told::Protected,
+                // This node does not lead it.
+                (Act::Trim, Some((code @ (3 | 6), _))) => {
+                    all = Outcome::Refused(code);
+                    continue;
+                }
                 (Act::Describe, Some((0, count))) => Told::Is(Some(count)),
                 // Who asks for all is not told what there is not.
                 (Act::Describe, Some((3, _)) | None) => Told::Is(None),
@@ -201,7 +252,8 @@ impl Load for Topics {
                     return Err(Failure::new("legal_answers", what));
                 }
             };
-            let changes = told == Told::Done && !matches!(act, Act::TryCreate(_) | Act::TryGrow(_));
+            let changes = told == Told::Done
+                && !matches!(act, Act::TryCreate(_) | Act::TryGrow(_) | Act::Trim);
             match !changes && ctx.may_be_stale(asked) {
                 true => ctx.ledger.admin.discard(*number),
                 false => ctx.ledger.admin.end(*number, told),
@@ -246,6 +298,15 @@ fn answers(act: Act, asked: &Asked, body: &mut Reader) -> Result<Vec<(Str, i16, 
         Act::Grow(_) | Act::TryGrow(_) => {
             let answer: CreatePartitionsResponse = wire::decoded(body, asked.version)?;
             answer.results.into_iter().map(|t| (t.name, t.error_code, 0)).collect()
+        }
+        Act::Protect(_) => {
+            let answer: IncrementalAlterConfigsResponse = wire::decoded(body, asked.version)?;
+            answer.responses.into_iter().map(|t| (t.resource_name, t.error_code, 0)).collect()
+        }
+        Act::Trim => {
+            let answer: DeleteRecordsResponse = wire::decoded(body, asked.version)?;
+            let topics = answer.topics.into_iter();
+            topics.filter_map(|t| Some((t.name, t.partitions.first()?.error_code, 0))).collect()
         }
         Act::Describe => {
             let answer: MetadataResponse = wire::decoded(body, asked.version)?;

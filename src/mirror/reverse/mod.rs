@@ -193,7 +193,10 @@ fn delete_fence_acls(there: &mut Session, topic: &str, fence: Fence) -> Result<(
     there.retry(|cluster| {
         cluster.call(&request)?.filter_results.iter().try_for_each(|result| {
             let operation = || format!("lift the fence of {topic} on the old cluster");
-            check_code(result.error_code, result.error_message.as_deref(), operation)
+            check_code(result.error_code, result.error_message.as_deref(), operation)?;
+            result.matching_acls.iter().try_for_each(|acl| {
+                check_code(acl.error_code, acl.error_message.as_deref(), operation)
+            })
         })
     })
 }

@@ -3,7 +3,7 @@
 //! A topic there that still ends where it did at the cut-over goes on as a copy. Any other has
 //! diverged, and is copied afresh once its own records are saved.
 
-use super::records::{Log, TAIL, Twins};
+use super::records::{Log, TAIL, Twins, config};
 use super::{Pair, ReverseArgs, TOPICS_MAX, delete_fence_acls, diverged, fence, no_match};
 use crate::connect::{Bootstrap, set_protocol};
 use crate::mirror::describe::not_copied;
@@ -16,6 +16,8 @@ use serde_json::{Value, json};
 use sordini_client::admin::mirror::{
     MirrorCommand, MirrorOverview, MirrorStatus, SourceProperties, TopicEnds, TopicStatus,
 };
+use sordini_core::metadata::members::nodes::is_true;
+use sordini_core::metadata::settings::DELETION_PROTECTION;
 use std::collections::BTreeSet;
 use std::mem::discriminant;
 use std::ops::Range;
@@ -220,6 +222,13 @@ fn choose(pair: &mut Pair, status: &TopicStatus, twins: Twins, is_fenced: bool) 
         can_go_on &= is_prefix && from == has.end;
         ranges.push(from..has.end);
     }
+    // The broker would refuse too, but only after the fence and the new mirror.
+    let topic = &status.topic;
+    ensure!(
+        can_go_on || !is_true(&config(&mut pair.there, topic, DELETION_PROTECTION)?),
+        "{topic} has diverged, and must be deleted on the old cluster, where it has \
+         {DELETION_PROTECTION}=true. Unset that there, or select other topics"
+    );
     Ok(if can_go_on { Action::Adopt } else { Action::Replace(twins.there, ranges) })
 }
 

@@ -260,7 +260,7 @@ impl Row {
         ) || RESIZING_KEYS.contains(&self.name)
             || super::balance::is_key(self.name)
             || self.name.starts_with("errors.deadletterqueue.")
-            || self.name == "internal.segment.bytes"
+            || matches!(self.name, "deletion.protection" | "internal.segment.bytes")
             || matches!(self.name, "machine.nodes" | "num.disk.read.threads")
             || self.name.starts_with("journal.")
             || self.name.starts_with("rest.")

@@ -40,6 +40,8 @@ pub const TOPIC: &[Row] = &[
         "zstd level for batches that the broker compresses."),
     row("delete.retention.ms", Long, "86400000", Min(0), &[("log.cleaner.delete.retention.ms", 1)], "0",
         "Time in ms for which a tombstone is kept after compaction. A consumer must read the whole log within this time to see every deletion."),
+    row("deletion.protection", Boolean, "false", Any, &[], "",
+        "With true, DeleteTopics and DeleteRecords are refused, also to super users."),
     row("errors.deadletterqueue.group.enable", Boolean, "false", Any, &[], "",
         "Whether share groups may use the topic as their dead letter queue."),
     row("file.delete.delay.ms", Long, "60000", Min(0), &[("log.segment.delete.delay.ms", 1)], "0",

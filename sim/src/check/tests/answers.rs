@@ -109,6 +109,13 @@ fn answers_about_topics_that_no_order_explains_are_seen() {
     let create = (Act::Create(2), Told::Done);
     let seen = (Act::Describe, Told::Is(Some(2)));
     assert!(told(&[create, seen, (Act::Delete, Told::Done)]).is_empty());
+    let [protect, lift] = [true, false].map(|wanted| (Act::Protect(wanted), Told::Done));
+    for act in [Act::Delete, Act::Trim] {
+        let (done, refused) = ((act, Told::Done), (act, Told::Protected));
+        assert!(told(&[create, protect, refused, seen, lift, done]).is_empty());
+        assert_eq!(told(&[create, protect, done]), ["metadata_linearizable"]);
+        assert_eq!(told(&[create, protect, lift, refused]), ["metadata_linearizable"]);
+    }
     for wrong in [
         &[create, (Act::Describe, Told::Is(None))][..], // forgotten
         &[create, create],                              // made twice
