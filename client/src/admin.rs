@@ -13,7 +13,7 @@ pub use configs::{
 pub use topics::{describe_topic, describe_topics};
 
 use crate::{BrokerError, Cluster, Connection, ErrorCode, Topic, check_code};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use sordini_wire::message::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use sordini_wire::message::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
@@ -23,8 +23,8 @@ use sordini_wire::message::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
 use sordini_wire::message::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use sordini_wire::primitive::Str;
-use std::collections::BTreeMap;
+use sordini_wire::primitive::{Str, Uuid};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How long the controller may take for a change.
 const CHANGE_MS_MAX: i32 = 30_000;
@@ -168,7 +168,22 @@ pub fn delete_topics(
         let deleted = check_code(result.error_code, result.error_message.as_deref(), operation);
         (name, deleted)
     });
-    Ok(results.collect())
+    let results = Vec::from_iter(results);
+    let answered = BTreeSet::from_iter(results.iter().map(|(name, _)| name));
+    if let Some(name) = request.topic_names.iter().find(|name| !answered.contains(name)) {
+        bail!("the DeleteTopics response omits {name}");
+    }
+    Ok(results)
+}
+
+/// Deletes the topic with this ID, and never a successor of the same `name`.
+pub fn delete_topic_by_id(cluster: &mut Cluster, name: &str, topic_id: Uuid) -> Result<()> {
+    let topics = vec![DeleteTopicState { name: None, topic_id, ..Default::default() }];
+    let request = DeleteTopicsRequest { topics, timeout_ms: CHANGE_MS_MAX, ..Default::default() };
+    let result = cluster.call_controller(&request)?.responses.pop();
+    let result = result.with_context(|| format!("the DeleteTopics response omits {name}"))?;
+    let operation = || format!("delete the topic {name}");
+    check_code(result.error_code, result.error_message.as_deref(), operation)
 }
 
 /// Increases the partition count of a topic to `partitions`.
@@ -191,6 +206,7 @@ pub fn add_partitions(
         ..Default::default()
     };
     let response = cluster.call_controller(&request)?;
+    ensure!(!response.results.is_empty(), "the CreatePartitions response omits {name}");
     for result in &response.results {
         check_code(result.error_code, result.error_message.as_deref(), || {
             format!("increase the partition count of {name} to {partitions}")
@@ -233,7 +249,15 @@ pub fn delete_records(
         let response = cluster.broker(leader)?.call(&request)?;
         let result = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
         let result = result.context("the DeleteRecords response is empty")?;
-        check_code(result.error_code, None, || operation)?;
+        check_code(result.error_code, trim_refusal(result.error_code), || operation)?;
         Ok(Ok(result.low_watermark))
     })?
+}
+
+/// The possible causes of an error of DeleteRecords, whose response has no message.
+pub fn trim_refusal(code: i16) -> Option<&'static str> {
+    (code == ErrorCode::POLICY_VIOLATION.0).then_some(
+        "the topic's cleanup.policy does not include delete, or it has deletion.protection, or it \
+         is a mirror's copy",
+    )
 }

@@ -12,7 +12,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// The longest wait for an election, or for a dead node to leave the metadata.
-const ELECTION_WAIT: Duration = Duration::from_secs(15);
+pub(crate) const ELECTION_WAIT: Duration = Duration::from_secs(15);
 /// How long the metadata may take to show a node that has just returned.
 pub(crate) const GRACE: Duration = Duration::from_secs(2);
 /// How long a node may take to accept a TCP connection before it counts as down.
@@ -138,9 +138,14 @@ impl Cluster {
         mut ask: impl FnMut(&mut Cluster, &Topic, i32, &[i32]) -> Result<T>,
     ) -> Result<(Topic, Partial<Vec<T>>)> {
         let (mut elections, mut found) = (Wait::new(wait, GRACE), Vec::new());
-        let mut done = BTreeSet::new();
+        let (mut done, mut id) = (BTreeSet::new(), None);
         loop {
             let topic = self.current_topic(name, false, wait)?;
+            // Offsets of a deleted topic must not be applied to its successor.
+            if id.replace(topic.id) != Some(topic.id) {
+                found.clear();
+                done.clear();
+            }
             let mut by_leader: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
             for index in topic.select_partitions(wanted)?.into_iter().filter(|n| !done.contains(n))
             {

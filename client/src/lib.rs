@@ -35,6 +35,7 @@ pub mod consumer;
 mod coordinator;
 mod error;
 pub mod group_offsets;
+mod listing;
 pub mod offsets;
 pub mod producer;
 pub mod properties;
@@ -54,6 +55,7 @@ pub use cluster::{ClientConfig, Cluster, LocalBroker, Partition, RETRY_BACKOFF, 
 pub use connection::{Connection, is_disconnected};
 pub use consumer::{Consumer, ConsumerConfig, ConsumerRecord};
 pub use error::{BrokerError, check_code, combine_errors, error_chain, error_code, is_retriable};
+pub use listing::AllListed;
 pub use offsets::Start;
 pub use producer::{Producer, ProducerConfig, Record};
 pub use request::Request;

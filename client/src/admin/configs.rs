@@ -1,7 +1,7 @@
 //! Configs of topics, brokers and groups.
 
 use crate::{Cluster, ErrorCode, check_code};
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use sordini_wire::message::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
 };
@@ -115,6 +115,7 @@ fn alter<'a>(
     {
         response = broker.call(&request)?;
     }
+    ensure!(!response.responses.is_empty(), "the IncrementalAlterConfigs response omits {shown}");
     for result in response.responses {
         check_code(result.error_code, result.error_message.as_deref(), || {
             format!("alter the configs of {shown}")

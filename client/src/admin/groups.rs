@@ -21,6 +21,7 @@ use sordini_wire::primitive::Str;
 use sordini_wire::record::group::subscription::{
     ConsumerProtocolAssignment, ConsumerProtocolSubscription, read,
 };
+use sordini_wire::table::UnknownTags;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -80,7 +81,7 @@ pub fn list(cluster: &mut Cluster) -> Result<Vec<(i32, ListedGroup)>> {
     let nodes: Vec<i32> = cluster.nodes()?.keys().copied().collect();
     let mut groups = Vec::new();
     for node in nodes {
-        groups.extend(list_on(cluster, node)?);
+        groups.extend(list_on(cluster, node, UnknownTags::default())?.0);
     }
     groups.sort_by(|(_, a), (_, b)| a.group_id.cmp(&b.group_id));
     Ok(groups)
@@ -92,16 +93,21 @@ pub fn list_available(
     cluster: &mut Cluster,
     wait: Duration,
 ) -> Result<Partial<Vec<(i32, ListedGroup)>>> {
-    Ok(cluster.call_all_coordinators(OFFSETS_TOPIC, wait, list_on)?.map(|lists| {
+    Ok(cluster.list_from_coordinators(OFFSETS_TOPIC, wait, list_on)?.0.map(|lists| {
         let named = lists.into_iter().flatten().map(|one| (one.1.group_id.clone(), one));
         named.collect::<BTreeMap<_, _>>().into_values().collect()
     }))
 }
 
-fn list_on(cluster: &mut Cluster, node: i32) -> Result<Vec<(i32, ListedGroup)>> {
-    let response = cluster.broker(node)?.call(&ListGroupsRequest::default())?;
+fn list_on(
+    cluster: &mut Cluster,
+    node: i32,
+    unknown_tags: UnknownTags,
+) -> Result<(Vec<(i32, ListedGroup)>, UnknownTags)> {
+    let request = ListGroupsRequest { unknown_tags, ..Default::default() };
+    let response = cluster.broker(node)?.call(&request)?;
     check_code(response.error_code, None, || format!("list the groups of node {node}"))?;
-    Ok(response.groups.into_iter().map(|group| (node, group)).collect())
+    Ok((response.groups.into_iter().map(|group| (node, group)).collect(), response.unknown_tags))
 }
 
 /// The high watermarks of those of the partitions that exist and have a reachable leader.

@@ -10,6 +10,8 @@
 use super::Stop;
 use crate::acl::{Kind, Operation};
 use crate::base::Call;
+use crate::base::store_status::Tagged;
+pub use crate::coordinator::coverage::Coverage;
 use crate::group::describe::Listed;
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
@@ -49,7 +51,10 @@ pub fn handle(
         true => ErrorCode::NONE,
         false => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
     };
+    let coverage = <()>::from_tags(&request.unknown_tags)
+        .map(|()| Coverage::of_groups(&node.coordinators, &node.replicas).to_tags());
     let answer = ListGroupsResponse {
+        unknown_tags: coverage.unwrap_or_default(),
         error_code: code.0,
         groups: listed.into_iter().filter(fits).map(group).collect(),
         ..ListGroupsResponse::default()

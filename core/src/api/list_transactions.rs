@@ -4,8 +4,10 @@
 //! (KIP-1152).
 
 use super::Stop;
-use crate::acl::{Kind, Operation};
+use crate::acl::{ANY, CLUSTER, Kind, Operation};
 use crate::base::Call;
+use crate::base::store_status::Tagged;
+use crate::coordinator::coverage::Coverage;
 use crate::node::{Node, TurnContext};
 use crate::pattern::{Pattern, Work};
 use crate::txn::Status;
@@ -56,6 +58,19 @@ pub fn handle(
             || saved.started_ms >= 0 && age_ms(saved) > request.duration_filter
     };
     let rights = node.rights(ctx).quiet();
+    // Only operators learn that something is hidden from them.
+    let is_operator =
+        || rights.may_name(Kind::Cluster, CLUSTER) || rights.may_name(Kind::TransactionalId, ANY);
+    let coverage = <()>::from_tags(&request.unknown_tags).filter(|()| is_operator()).map(|()| {
+        let hidden = all.iter().filter(|(id, saved)| {
+            producers.contains(&saved.producer.id)
+                && !saved.is_at_rest()
+                && !rights.may(Operation::Describe, Kind::TransactionalId, id)
+        });
+        let mut coverage = Coverage::of_transactions(&node.coordinators, &node.replicas);
+        coverage.hidden_producers.extend(hidden.map(|(_, saved)| saved.producer.id));
+        coverage.to_tags()
+    });
     let listed = all.into_iter().filter(|(id, saved)| {
         let fits = of_state(saved) && of_producer(saved) && is_long(saved);
         fits && rights.may(Operation::Describe, Kind::TransactionalId, id)
@@ -76,6 +91,7 @@ pub fn handle(
     let answer = ListTransactionsResponse {
         transaction_states,
         unknown_state_filters: unknown,
+        unknown_tags: coverage.unwrap_or_default(),
         ..Default::default()
     };
     Ok(Served::after(needs, answer))

@@ -3,6 +3,7 @@
 
 mod barriers;
 pub(crate) mod commit_gate;
+pub(crate) mod coverage;
 mod expiry;
 pub(crate) mod groups;
 mod kinds;
