@@ -127,6 +127,12 @@ fn users_and_guests_see_and_do_only_what_they_may() {
     }
     assert_eq!(alice.when("groups?topic=salaries", |_| true)["groups"], json!([]));
     assert_eq!(guest.get("groups")["paging"]["total"], 2);
+    let hidden = |visitor: &Visitor| visitor.when("cluster", |_| true)["hidden_topics"].clone();
+    assert_eq!([&admin, &alice].map(hidden), [json!(0), Value::Null]);
+    nodes.ok("acl add bob describe --cluster", "");
+    bob.when("cluster", |body| body["hidden_topics"] == 2);
+    nodes.ok("acl delete bob describe --cluster", "");
+    bob.when("cluster", |body| body["hidden_topics"].is_null());
 
     let everybody = [&admin, &alice, &bob, &guest];
     for (route, expected) in [

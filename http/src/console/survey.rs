@@ -201,7 +201,11 @@ pub fn refusal(error: Error) -> ApiError {
             | ErrorCode::GROUP_AUTHORIZATION_FAILED
             | ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
         ) => FORBIDDEN,
-        Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::GROUP_ID_NOT_FOUND) => 404,
+        Some(
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+            | ErrorCode::UNKNOWN_TOPIC_ID
+            | ErrorCode::GROUP_ID_NOT_FOUND,
+        ) => 404,
         Some(ErrorCode::TOPIC_ALREADY_EXISTS | ErrorCode::NON_EMPTY_GROUP) => 409,
         Some(code) if !code.is_retriable() => 400,
         _ => 503,

@@ -10,7 +10,8 @@ use crate::error::ApiError;
 use crate::request::ApiRequest;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sordini_client::{ErrorCode, check_code};
+use sordini_client::admin::trim_refusal;
+use sordini_client::check_code;
 use sordini_wire::message::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
@@ -94,9 +95,7 @@ pub fn delete(survey: &Survey, request: &ApiRequest) -> Result<Value, ApiError> 
     }
     let refused = failed.first().and_then(|result| {
         let operation = || format!("delete records of {}-{}", topic.name, result.partition_index);
-        let hint = (result.error_code == ErrorCode::POLICY_VIOLATION.0)
-            .then_some("the topic's cleanup.policy does not include delete");
-        check_code(result.error_code, hint, operation).err()
+        check_code(result.error_code, trim_refusal(result.error_code), operation).err()
     });
     let cause = refused.map_or_else(|| ApiError::new(503, survey.notes().join(" ")), refusal);
     let why = format!("{} of {count} partitions confirmed: {}", done.len(), cause.message);

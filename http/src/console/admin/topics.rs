@@ -6,7 +6,6 @@ use crate::console::partitions::{self, Topic};
 use crate::console::survey::Survey;
 use crate::error::ApiError;
 use crate::request::ApiRequest;
-use anyhow::Context;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sordini_client::admin::{self, ConfigResource};
@@ -59,11 +58,9 @@ pub fn add_partitions(survey: &Survey, request: &ApiRequest) -> Result<Value, Ap
 /// Deletes a topic.
 pub fn delete(survey: &Survey, request: &ApiRequest) -> Result<Value, ApiError> {
     let Deletion { name, id } = request.body()?;
-    reviewed_topic(survey, &name, &id)?;
-    send(survey, |cluster| {
-        let result = admin::delete_topics(cluster, &[&name])?.pop();
-        result.context("the DeleteTopics response is empty")?.1
-    })?;
+    // By ID, since this node may not know yet that the name has a new topic.
+    let reviewed = reviewed_topic(survey, &name, &id)?;
+    send(survey, |cluster| admin::delete_topic_by_id(cluster, &name, reviewed.id))?;
     Ok(json!({}))
 }
 

@@ -3,7 +3,7 @@
 import { get } from "./api.js";
 import { markBadge } from "./balancing.js";
 import { el } from "./dom.js";
-import { UNKNOWN, bytes, count, plural } from "./format.js";
+import { UNKNOWN, bytes, count, plural, total } from "./format.js";
 import { RATE_COLUMNS, busiestSection, loadRates, ratesSection } from "./rates.js";
 import {
   badge, facts, heading, link, live, note, pager, quiet, table, topicLink,
@@ -61,6 +61,7 @@ import {
  * @property {number | null} topics
  * @property {number | null} internal_topics
  * @property {number | null} single_replica_topics
+ * @property {number | null} hidden_topics null if the user may not know
  * @property {Health | null} health
  * @property {Problem[]} problems
  * @property {Paging} paging
@@ -111,6 +112,7 @@ export function clusterView(route) {
   };
   const region = live(route, load, (cluster) => [
     summary(cluster),
+    hiddenTopics(cluster.hidden_topics),
     singleReplicas(cluster.single_replica_topics),
     el("h2", {}, "Brokers"),
     brokers(route, cluster),
@@ -127,6 +129,12 @@ export function clusterView(route) {
 }
 
 /** @param {number | null} topics */
+function hiddenTopics(topics) {
+  const text = `ACLs hide ${plural(topics ?? 0, "topic")} from you, so problems may be missing.`;
+  return Boolean(topics) && el("p", { class: "notice warning" }, text);
+}
+
+/** @param {number | null} topics */
 function singleReplicas(topics) {
   const query = { internal: "true", sort: "replication_factor" };
   const named = link(["topics"], plural(topics ?? 0, "topic"), query);
@@ -135,11 +143,13 @@ function singleReplicas(topics) {
 }
 
 /** @param {Cluster} cluster */
-function summary({ brokers: all, controller, topics, internal_topics, health }) {
+function summary({ brokers: all, controller, topics, internal_topics, hidden_topics, health }) {
   const up = all.filter(({ state }) => state !== "down" && state !== "not responding").length;
   /** @type {(label: string, key: keyof Health, tone: string) => [string, string, string]} */
-  const figure = (label, key, tone) =>
-    [label, count(health && health[key]), health?.[key] ? tone : ""];
+  const figure = (label, key, tone) => {
+    const sum = { value: health && String(health[key]), unknown: hidden_topics ?? 1 };
+    return [label, total(sum), health?.[key] ? tone : ""];
+  };
   const internal = internal_topics ?? 0;
   const others = internal > 0 && el("small", {}, ` and ${count(internal)} internal`);
   return facts([

@@ -135,5 +135,6 @@ fn stop_retention(cluster: &mut Cluster) -> Result<()> {
 
 fn config(cluster: &mut Cluster, key: &'static str) -> Result<String> {
     let mut found = admin::describe_configs(cluster, TOPIC, Some(vec![Str::of(key)]))?;
-    Ok(found.pop().and_then(|config| config.value).unwrap_or_default().to_string())
+    let found = found.pop().with_context(|| format!("the DescribeConfigs response omits {key}"))?;
+    Ok(found.value.unwrap_or_default().to_string())
 }
