@@ -40,6 +40,11 @@ impl Schema {
         Ok(Schema { key: Sha256::digest(frame(&source, &[])).into(), source })
     }
 
+    /// Whether it is a Protobuf schema, which can have several messages.
+    pub fn has_messages(&self) -> bool {
+        self.source.format == Format::Protobuf
+    }
+
     /// The schema ID of a key or value, if it looks like Confluent's wire format.
     pub fn id_of(bytes: &[u8]) -> Option<i32> {
         let [0, id @ ..] = *bytes.first_chunk::<HEADER_BYTES>()? else { return None };
@@ -130,6 +135,24 @@ impl SchemaConverter {
     pub fn encode(&self, schema: &Schema, id: i32, json: &str) -> Result<Vec<u8>> {
         let data = self.convert(schema, Direction::Accept, json.as_bytes())?;
         Ok([&[0][..], &id.to_be_bytes(), &data].concat())
+    }
+
+    /// The same as the Protobuf message of this name, whose package may be omitted.
+    pub fn encode_as(&self, schema: &Schema, id: i32, name: &str, json: &str) -> Result<Vec<u8>> {
+        ensure!(!name.contains('\n'), "expected the name of a message, got {name:?}");
+        let input = format!("{name}\n{json}");
+        let data = self.convert(schema, Direction::AcceptAs, input.as_bytes())?;
+        Ok([&[0][..], &id.to_be_bytes(), &data].concat())
+    }
+
+    /// The full name of a record's Protobuf message, unless [`Self::encode`] chooses that one.
+    pub fn message_name(&self, schema: &Schema, bytes: &[u8]) -> Result<Option<String>> {
+        let data = bytes.get(HEADER_BYTES..).unwrap_or_default();
+        // The short and the long form of the first message's indexes.
+        if !schema.has_messages() || matches!(data, [0, ..] | [2, 0, ..]) {
+            return Ok(None);
+        }
+        Ok(Some(String::from_utf8(self.convert(schema, Direction::MessageName, data)?)?))
     }
 
     fn convert(&self, schema: &Schema, direction: Direction, input: &[u8]) -> Result<Vec<u8>> {

@@ -18,8 +18,16 @@ impl Protobuf {
     /// Encodes JSON text as the first message of the file.
     pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, String> {
         let kind = self.declaring().messages().next().ok_or("the schema has no message")?;
-        let message = parse(&kind, std::str::from_utf8(json).map_err(|error| error.to_string())?);
-        let mut bytes = vec![FIRST];
+        self.encode_as(&kind, json)
+    }
+
+    pub(super) fn encode_as(
+        &self,
+        kind: &MessageDescriptor,
+        json: &[u8],
+    ) -> Result<Vec<u8>, String> {
+        let message = parse(kind, std::str::from_utf8(json).map_err(|error| error.to_string())?);
+        let mut bytes = self.indexes_of(kind);
         write(&message.map_err(|error| error.to_string())?, &mut bytes)?;
         // Decoders allow less nesting than the JSON parser does.
         self.decode(&bytes).map_err(|why| format!("the message could not be read again: {why}"))?;
@@ -33,6 +41,29 @@ impl Protobuf {
         let mut json = serde_json::Serializer::new(Vec::new());
         message.serialize_with_options(&mut json, &PRINT).map_err(|error| error.to_string())?;
         Ok(json.into_inner())
+    }
+
+    /// The full name of a record's message.
+    pub fn message_name(&self, mut bytes: &[u8]) -> Result<String, String> {
+        Ok(self.read_indexes(&mut bytes)?.full_name().to_owned())
+    }
+
+    /// The inverse of [`Self::read_indexes`], for a message of the declaring file.
+    fn indexes_of(&self, kind: &MessageDescriptor) -> Vec<u8> {
+        let (mut kind, mut indexes) = (kind.clone(), Vec::new());
+        while let Some(parent) = kind.parent_message() {
+            let earlier = parent.child_messages().take_while(|one| *one != kind);
+            indexes.push(earlier.filter(|one| self.entries.counts(one)).count());
+            kind = parent;
+        }
+        indexes.push(self.declaring().messages().take_while(|one| *one != kind).count());
+        if indexes == [0] {
+            return vec![FIRST];
+        }
+        indexes.push(indexes.len());
+        let mut bytes = Vec::new();
+        indexes.iter().rev().for_each(|index| encode_varint(2 * *index as u64, &mut bytes));
+        bytes
     }
 
     /// The file whose messages the indexes count. An empty one stands for its public import.

@@ -29,6 +29,18 @@ impl Protobuf {
         let kind = self.declaring().messages().next().ok_or("the schema has no message")?;
         self.encode(&rewrite(&kind, json, to_message)?)
     }
+
+    /// The same as the message of this name, whose package may be omitted.
+    pub fn accept_as(&self, name: &str, json: &[u8]) -> Result<Vec<u8>, String> {
+        let file = self.declaring();
+        let find = |name: &str| {
+            let found = file.parent_pool().get_message_by_name(name);
+            found.filter(|kind| kind.parent_file() == file && !kind.is_map_entry())
+        };
+        let kind = find(name).or_else(|| find(&format!("{}.{name}", file.package_name())));
+        let kind = kind.ok_or_else(|| format!("the schema declares no message {name}"))?;
+        self.encode_as(&kind, &rewrite(&kind, json, to_message)?)
+    }
 }
 
 fn rewrite(kind: &MessageDescriptor, json: &[u8], replace: Replace) -> Result<Vec<u8>, String> {

@@ -155,6 +155,17 @@ impl Parsed {
             }
             (Parsed::Protobuf(schema), Direction::Show(Style::Readable)) => schema.show(input),
             (Parsed::Protobuf(schema), Direction::Accept) => schema.accept(input),
+            (Parsed::Protobuf(schema), Direction::AcceptAs) => {
+                let text = std::str::from_utf8(input).map_err(|error| error.to_string())?;
+                let (name, json) = text.split_once('\n').ok_or("no message is named")?;
+                schema.accept_as(name, json.as_bytes())
+            }
+            (Parsed::Protobuf(schema), Direction::MessageName) => {
+                schema.message_name(input).map(String::into_bytes)
+            }
+            (_, Direction::AcceptAs | Direction::MessageName) => {
+                Err("only a Protobuf schema has messages".to_owned())
+            }
         }
     }
 

@@ -48,6 +48,10 @@ pub enum Direction {
     Show(Style),
     /// From such JSON to the bytes of a record.
     Accept,
+    /// The same for the Protobuf message whose name is on the first line.
+    AcceptAs,
+    /// From the bytes of a record to the full name of its Protobuf message.
+    MessageName,
 }
 
 /// The header of a worker's reply.
