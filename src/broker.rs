@@ -1,8 +1,9 @@
 //! `sordini broker`: the dynamic configs of running brokers, and the removal of a stopped one.
 
 use crate::cli::BrokerArg;
+use crate::cluster::visibility::Visibility;
 use crate::confirm::Confirm;
-use crate::output::{count, json_text, print, remark, table};
+use crate::output::{count, json_text, print, remark, table, warn};
 use crate::units::setting;
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
@@ -14,6 +15,8 @@ use sordini_wire::message::unregister_broker::UnregisterBrokerRequest;
 
 /// The config source of a value that nobody has set.
 pub const SOURCE_DEFAULT: i8 = 5;
+const SOURCE_BROKER: i8 = 2;
+const SOURCE_CLUSTER: i8 = 3;
 
 /// What to do with brokers.
 #[derive(Debug, Subcommand)]
@@ -73,6 +76,9 @@ fn config(args: &ConfigArgs) -> Result<()> {
     let resource = args.node.map_or(ConfigResource::Cluster, ConfigResource::Broker);
     let mut cluster = args.broker.connect()?;
     if let changes @ 1.. = args.set.len() + args.unset.len() {
+        let source = if args.node.is_some() { SOURCE_BROKER } else { SOURCE_CLUSTER };
+        let changes =
+            changes - not_set(&args.unset, source, || resource.describe(&mut cluster, None));
         let set = args.set.iter().map(|(name, value)| (name.as_str(), Some(value.as_str())));
         let all = set.chain(args.unset.iter().map(|name| (name.as_str(), None)));
         cluster.with_retries(args.broker.timeout(), |c| resource.alter(c, all.clone(), false))?;
@@ -96,6 +102,29 @@ fn config(args: &ConfigArgs) -> Result<()> {
     Ok(print(&table(&["config", "value", "source"], &Vec::from_iter(configs.iter().map(row))))?)
 }
 
+/// Warns of the keys to unset that have no value from `source`, and returns their number. A broker
+/// accepts even a misspelt one.
+pub fn not_set(
+    keys: &[String],
+    source: i8,
+    describe: impl FnOnce() -> Result<Vec<Config>>,
+) -> usize {
+    if keys.is_empty() {
+        return 0;
+    }
+    let Ok(all) = describe() else {
+        warn(&format!("cannot tell whether these are set: {}", keys.join(", ")));
+        return 0;
+    };
+    // A value of a higher precedence may cover it.
+    let has = |config: &Config, key: &str| {
+        *config.name == *key && config.config_source == source
+            || config.synonyms.iter().any(|one| *one.name == *key && one.source == source)
+    };
+    let absent = keys.iter().filter(|key| !all.iter().any(|config| has(config, key)));
+    absent.inspect(|key| warn(&format!("{key} was not set; check its spelling"))).count()
+}
+
 /// The value and the source of each config, sorted by name.
 pub fn configs(
     cluster: &mut Cluster,
@@ -108,8 +137,8 @@ pub fn configs(
     let entry = |config: &Config| {
         let source = match config.config_source {
             1 => "topic",
-            2 => "broker",
-            3 => "cluster",
+            SOURCE_BROKER => "broker",
+            SOURCE_CLUSTER => "cluster",
             4 => "static",
             _ => "default",
         };
@@ -130,6 +159,7 @@ fn unregister(args: &UnregisterArgs) -> Result<()> {
         true => json_text(json!({ "node": node, "up": is_up, "replicas": replicas })),
         false => format!("node {node} is {state}, and has {}\n", count(replicas as u64, "replica")),
     })?;
+    Visibility::of(&mut cluster).warn();
     if args.confirm.to(&format!("unregister node {node}"))? {
         let request = UnregisterBrokerRequest { broker_id: node, ..Default::default() };
         let done = cluster.call_controller(&request)?;

@@ -1,15 +1,17 @@
 //! The options that select a cluster: bootstrap brokers, timeout and client properties.
 //!
-//! A flag overrides the environment, which overrides a file of properties, and that a profile.
-//! `--profile` is a flag too: the environment must not redirect it to another cluster.
+//! Flags override everything. The rest comes from a profile or from the environment, never from
+//! both: an address of one with a login or a name of the other would hit the wrong cluster.
 
+use crate::output::warn;
 use crate::topic::pair;
-use crate::{profile, registry};
+use crate::{confirm, profile, registry};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
 use sordini_client::client_properties::{self, Properties};
-use sordini_client::{Brokers, ClientConfig, Cluster, Security};
+use sordini_client::{Address, Brokers, ClientConfig, Cluster, Security};
 use std::fmt::Display;
+use std::io::{IsTerminal, stderr};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Once;
@@ -18,9 +20,9 @@ use std::time::Duration;
 /// The bootstrap broker if none is named.
 const BROKER: &str = "127.0.0.1:9092";
 /// The environment variable that names brokers for all commands.
-const BROKER_VARIABLE: &str = "SORDINI_BROKER";
+pub const BROKER_VARIABLE: &str = "SORDINI_BROKER";
 /// The environment variable that names a properties file for all commands.
-const CONFIG_VARIABLE: &str = "SORDINI_COMMAND_CONFIG";
+pub const CONFIG_VARIABLE: &str = "SORDINI_COMMAND_CONFIG";
 
 /// The environment variable that names a profile for all commands.
 const PROFILE_VARIABLE: &str = "SORDINI_PROFILE";
@@ -98,8 +100,39 @@ impl FromStr for Bootstrap {
 impl BrokerArg {
     /// Connects through the first bootstrap broker that responds in time.
     pub fn connect(&self) -> Result<Cluster> {
-        let (brokers, _, security) = self.resolve()?;
-        self.connect_to(&brokers, security)
+        let (cluster, doubt) = self.open()?;
+        doubt.inspect(|doubt| warn_once(doubt));
+        Ok(cluster)
+    }
+
+    /// The same for an irreversible `action` that has no confirmation of its own. A terminal is
+    /// told the cluster, and asked if the user may have meant another.
+    pub fn connect_for(&self, action: &str) -> Result<Cluster> {
+        let (cluster, doubt) = self.open()?;
+        match doubt {
+            Some(doubt) => confirm::despite(&doubt, action)?,
+            None if stderr().is_terminal() => eprintln!("on {}:", cluster.bootstrap_address()),
+            None => {}
+        }
+        Ok(cluster)
+    }
+
+    /// The cluster, and why it may not be the one that the user has chosen.
+    fn open(&self) -> Result<(Cluster, Option<String>)> {
+        let (brokers, all, security) = self.resolve()?;
+        let cluster = self.connect_to(&brokers, security)?;
+        let address = cluster.bootstrap_address().to_string();
+        let client = &self.client;
+        let doubt = match client.profile(self.names_brokers()) {
+            _ if self.broker.is_some() => None,
+            Some(name) => client_properties::brokers(&all)
+                .is_none()
+                .then(|| format!("the profile {name} has no brokers")),
+            None => client.overridden_default(&[BROKER_VARIABLE, CONFIG_VARIABLE]),
+        };
+        let doubt = doubt.map(|why| format!("{why}, so this command uses {address}"));
+        confirm::name_server(address);
+        Ok((cluster, doubt))
     }
 
     /// Connects to another cluster, with the same timeout.
@@ -155,12 +188,24 @@ impl BrokerArg {
         let given: Properties = self.client.properties.iter().cloned().collect();
         let mut all = self.client.merged(self.names_brokers())?;
         all.retain(|key, value| !value.is_empty() || key != PROTOCOL);
-        let named = if self.client.has_profile() { &all } else { &given };
-        let is_named = client_properties::brokers(named).is_some();
-        let Bootstrap { brokers, protocol } = match (&self.broker, variable(BROKER_VARIABLE)) {
-            (Some(bootstrap), _) => bootstrap.clone(),
-            (None, Some(text)) if !is_named => text.parse().context(BROKER_VARIABLE)?,
-            (None, _) => client_properties::brokers(&all).unwrap_or(BROKER).parse()?,
+        let profile = self.client.chosen_profile();
+        let ambient = variable(BROKER_VARIABLE);
+        let ambient = ambient.filter(|_| client_properties::brokers(&given).is_none());
+        let own = client_properties::brokers(&all);
+        let Bootstrap { brokers, protocol } = match (&self.broker, ambient, profile) {
+            (Some(bootstrap), ..) => bootstrap.clone(),
+            (None, Some(text), None) => text.parse().context(BROKER_VARIABLE)?,
+            (None, Some(text), Some(name)) => {
+                let own: Bootstrap = own.with_context(|| no_brokers(&name))?.parse()?;
+                let is_own = |one: &Address| own.brokers.iter().any(|known| known == one);
+                match text.parse::<Bootstrap>() {
+                    _ if self.client.has_profile() => own,
+                    Ok(ref some) if some.brokers.iter().all(is_own) => some.clone(),
+                    _ => bail!(conflict(BROKER_VARIABLE, &name)),
+                }
+            }
+            (None, None, Some(name)) if all.is_empty() => bail!(no_brokers(&name)),
+            (None, None, _) => own.unwrap_or(BROKER).parse()?,
         };
         set_protocol(&mut all, protocol)?;
         let security = Security::from_properties(&all).with_context(|| match &file {
@@ -169,6 +214,33 @@ impl BrokerArg {
         })?;
         Ok((brokers, all, security))
     }
+}
+
+fn no_brokers(name: &str) -> String {
+    format!(
+        "the profile {name} has no brokers, and the environment never completes a profile; add \
+         --broker, here or to `sordini profile set {name}`"
+    )
+}
+
+/// The error for a variable that contradicts `SORDINI_PROFILE`. Either may be the intended one.
+pub fn conflict(variable: &str, name: &str) -> String {
+    format!(
+        "{variable} differs from the profile of {PROFILE_VARIABLE}={name}; unset one of them, or \
+         add --profile {name}"
+    )
+}
+
+/// Some commands connect many times.
+fn warn_once(text: &str) {
+    static WARNED: Once = Once::new();
+    WARNED.call_once(|| warn(text));
+}
+
+/// The variables that are set, and that take precedence over the default profile.
+pub fn overriding_variables() -> Vec<&'static str> {
+    let all = [PROFILE_VARIABLE, BROKER_VARIABLE, CONFIG_VARIABLE, registry::URL_VARIABLE];
+    all.into_iter().filter(|name| variable(name).is_some()).collect()
 }
 
 /// Adds the security protocol that an address begins with.
@@ -194,6 +266,31 @@ impl ClientArgs {
         self.profile.is_some()
     }
 
+    /// The profile of `--profile` or `SORDINI_PROFILE`.
+    pub fn chosen_profile(&self) -> Option<String> {
+        self.profile.clone().or_else(|| variable(PROFILE_VARIABLE))
+    }
+
+    /// The profile in use. The default one is left out if anything else names a server, which must
+    /// not get its credentials.
+    pub fn profile(&self, is_server_named: bool) -> Option<String> {
+        let is_named = is_server_named || self.file().is_some() || self.names_cluster();
+        self.chosen_profile().or_else(|| profile::default_name().filter(|_| !is_named))
+    }
+
+    /// Whether these options say which cluster is meant.
+    fn names_cluster(&self) -> bool {
+        let given: Properties = self.properties.iter().cloned().collect();
+        self.command_config.is_some() || client_properties::brokers(&given).is_some()
+    }
+
+    /// Says so if one of these variables, and no option, is why the default profile is not in use.
+    pub fn overridden_default(&self, variables: &[&str]) -> Option<String> {
+        let name = profile::default_name().filter(|_| !self.names_cluster())?;
+        let set = variables.iter().find(|name| variable(name).is_some())?;
+        Some(format!("{set} overrides the default profile {name}"))
+    }
+
     fn file(&self) -> Option<PathBuf> {
         let given = self.command_config.clone();
         if self.has_profile() { given } else { config_file(given) }
@@ -204,21 +301,23 @@ impl ClientArgs {
         self.properties.iter().rfind(|(name, _)| name == key).map(|(_, value)| value.clone())
     }
 
-    /// The properties of the profile, the file and the command line. The default profile is left
-    /// out if anything else names a server, which must not get its credentials.
+    /// The properties of the profile, the file and the command line.
     pub fn merged(&self, is_server_named: bool) -> Result<Properties> {
         let file = self.file();
         let given: Properties = self.properties.iter().cloned().collect();
         if let Some(key) = given.keys().find(|key| !is_supported(key)) {
             bail!("-X {key}: this command does not support that property; see its --help");
         }
-        let is_named =
-            is_server_named || file.is_some() || client_properties::brokers(&given).is_some();
-        let name = self.profile.clone().or_else(|| variable(PROFILE_VARIABLE));
-        let name = name.or_else(|| profile::default_name().filter(|_| !is_named));
+        let name = self.profile(is_server_named);
         let mut all = name.as_deref().map(profile::load).transpose()?.unwrap_or_default();
         if let Some(file) = file {
-            client_properties::merge(&mut all, &read(&file)?);
+            let found = read(&file)?;
+            if let Some(name) = name.filter(|_| self.command_config.is_none()) {
+                let mut settings = profile::settings(found.clone())?.into_iter();
+                let is_same = settings.all(|(key, value)| all.get(&key) == Some(&value));
+                ensure!(is_same, conflict(CONFIG_VARIABLE, &name));
+            }
+            client_properties::merge(&mut all, &found);
         }
         client_properties::merge(&mut all, &given);
         Ok(all)

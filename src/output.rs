@@ -123,6 +123,11 @@ pub fn remark(json: bool, text: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Prints a warning to standard error.
+pub fn warn(text: &str) {
+    eprintln!("sordini: warning: {}", visible(text));
+}
+
 /// Rows under headings, each column as wide as its widest cell; nothing is padded at the end of a line.
 pub fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
     let heading: Vec<String> = headings.iter().map(|h| h.to_string()).collect();

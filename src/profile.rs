@@ -1,10 +1,10 @@
 //! `sordini profile`: client properties under a name, each in a file that only its owner can read.
 
 use crate::connect::{self, Bootstrap, variable};
-use crate::output::{json_text, listing, print, remark, table, visible};
+use crate::output::{json_text, listing, print, remark, table, visible, warn};
 use crate::registry;
 use crate::topic::pair;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use sordini_client::client_properties::{self, Properties};
@@ -88,6 +88,9 @@ pub fn run(command: ProfileCommand) -> Result<()> {
         ProfileCommand::Use { name, .. } => {
             name.as_deref().map(load).transpose()?;
             write_private(&directory()?.join(DEFAULT), name.as_deref().unwrap_or_default())?;
+            for set in connect::overriding_variables().iter().filter(|_| name.is_some()) {
+                warn(&format!("{set} is set, and overrides the default profile; unset it"));
+            }
             remark(false, &format!("default profile: {}\n", name.as_deref().unwrap_or("none")))
         }
         ProfileCommand::List { json } => {
@@ -142,9 +145,9 @@ fn set(args: SetArgs) -> Result<()> {
     for key in &args.unset {
         all.remove(key).with_context(|| format!("the profile has no property {key}"))?;
     }
-    let mut copied =
-        args.command_config.as_deref().map(connect::read).transpose()?.unwrap_or_default();
-    copied.retain(|key, _| connect::is_supported(key));
+    let copied = args.command_config.as_deref().map(connect::read).transpose()?.unwrap_or_default();
+    let is_misspelt = |key: &&String| key.starts_with("bootstrap") && !connect::is_supported(key);
+    let (misspelt, copied) = (copied.keys().find(is_misspelt).cloned(), settings(copied)?);
     let mut given = Properties::from_iter(args.properties);
     for key in given.keys().chain(&args.ask) {
         ensure!(
@@ -166,14 +169,27 @@ fn set(args: SetArgs) -> Result<()> {
     client_properties::merge(&mut all, &copied);
     client_properties::merge(&mut all, &given);
     all.get(registry::URL).map(|urls| registry::urls(urls)).transpose()?;
+    let all = settings(all)?;
+    if client_properties::brokers(&all).is_none() {
+        if let Some(key) = misspelt {
+            bail!("the file has {} instead of bootstrap.servers; correct it", visible(&key));
+        }
+        warn(&format!("the profile {} has no brokers; add them with --broker", args.name));
+    }
+    write_private(&path, &json_text(json!(all)))?;
+    remark(false, &format!("saved the profile {} in {}\n", args.name, path.display()))
+}
+
+/// What a profile keeps of these properties.
+pub fn settings(mut all: Properties) -> Result<Properties> {
+    all.retain(|key, _| connect::is_supported(key));
     // The profile is used from any directory.
     for (key, value) in &mut all {
         if key.ends_with(".location") && !["", "probe"].contains(&value.as_str()) {
             *value = std::path::absolute(&*value)?.to_string_lossy().into_owned();
         }
     }
-    write_private(&path, &json_text(json!(all)))?;
-    remark(false, &format!("saved the profile {} in {}\n", args.name, path.display()))
+    Ok(all)
 }
 
 fn directory() -> Result<PathBuf> {
@@ -233,7 +249,7 @@ Examples:
   sordini topic list --profile prod
 
 Profiles are files with the mode 600 in ~/.config/sordini/profiles. Other options override their
-settings. So do environment variables, unless --profile names the profile.";
+settings. The environment never adds an address or a login to a profile.";
 
 const USE_EXAMPLES: &str = "\
 Examples:

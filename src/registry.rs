@@ -2,8 +2,8 @@
 
 #[cfg_attr(not(feature = "http"), path = "registry/absent.rs")]
 mod convert;
+mod settings;
 
-use crate::connect::{ClientArgs, variable};
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -23,7 +23,8 @@ use ureq::unversioned::transport::{Connector, TcpConnector};
 
 /// The property that has the URLs.
 pub const URL: &str = "schema.registry.url";
-const URL_VARIABLE: &str = "SORDINI_REGISTRY";
+/// The environment variable that has them.
+pub const URL_VARIABLE: &str = "SORDINI_REGISTRY";
 /// The keys below may also begin with this, and so may any `ssl.*` key.
 const PREFIX: &str = "schema.registry.";
 const USER_INFO: &str = "basic.auth.user.info";
@@ -70,19 +71,13 @@ pub struct Registry {
     timeout: Duration,
 }
 
-impl RegistryArg {
-    /// Reads the settings; nothing is sent yet.
-    pub fn open(&self, client: &ClientArgs, names_brokers: bool) -> Result<Registry> {
-        let named = self.registry.clone().or_else(|| client.given(URL));
-        let named = named.or_else(|| variable(URL_VARIABLE).filter(|_| !client.has_profile()));
-        let all = client.merged(names_brokers || named.is_some())?;
-        let urls = named.or_else(|| all.get(URL).cloned()).or_else(|| variable(URL_VARIABLE));
-        let urls = urls.context(
-            "no schema registry is known; give the --http address of a node as --registry URL, or \
-             set SORDINI_REGISTRY",
-        )?;
-        Registry::new(&urls, &all, client.timeout())
-    }
+/// A key or value as JSON text.
+#[cfg_attr(not(feature = "http"), allow(dead_code))]
+pub struct Decoded {
+    pub schema_id: i32,
+    /// Its Protobuf message, unless that is the schema's first.
+    pub message: Option<String>,
+    pub json: String,
 }
 
 /// Splits URLs at commas, and checks them.

@@ -246,6 +246,10 @@ fn delete(text: &str, permanent: bool, confirm: &Confirm, common: &Common) -> Re
     if !confirm.to(&format!("delete {what}"))? {
         return Ok(());
     }
+    ensure!(
+        version.is_some() || versions(&mut registry, subject, query)? == rows,
+        "the subject has changed since it was shown, so nothing was deleted; run the command again"
+    );
     match registry.call("DELETE", &path, None) {
         // It was soft-deleted before.
         Err(e) if permanent && matches!(e.downcast_ref(), Some(Refused { status: 404, .. })) => {}

@@ -1,5 +1,6 @@
 //! `sordini topic`: create, list, describe, alter and delete topics.
 
+use crate::broker::not_set;
 use crate::cli::BrokerArg;
 use crate::cluster::resize::{self, MoveArgs};
 use crate::cluster::status::list as nodes;
@@ -393,6 +394,8 @@ fn alter(args: AlterArgs) -> Result<()> {
         add_partitions(&mut cluster, &args.name, partitions, true)?;
     }
     if changes > 0 {
+        let describe = || describe_configs(&mut cluster, &args.name, None);
+        let changes = changes - not_set(&args.unset, SOURCE_TOPIC, describe);
         let set = args.set.iter().map(|(name, value)| (name.as_str(), Some(value.as_str())));
         let unset = args.unset.iter().map(|name| (name.as_str(), None));
         alter_configs(&mut cluster, &args.name, set.chain(unset))?;
@@ -407,7 +410,7 @@ fn alter(args: AlterArgs) -> Result<()> {
 }
 
 fn delete(args: DeleteArgs) -> Result<()> {
-    let mut cluster = args.broker.connect()?;
+    let mut cluster = args.broker.connect_for(&format!("delete {}", args.names.join(", ")))?;
     let mut refused: Vec<anyhow::Error> = Vec::new();
     for (name, done) in admin::delete_topics(&mut cluster, &args.names)? {
         match done {

@@ -32,7 +32,10 @@ pub struct TrimArgs {
 
 /// Runs the command.
 pub fn run(args: &TrimArgs) -> Result<()> {
-    let mut cluster = args.broker.connect()?;
+    let mut cluster = match args.execute {
+        true => args.broker.connect_for(&format!("delete records of {}", args.name))?,
+        false => args.broker.connect()?,
+    };
     let (wanted, wait) = (&args.partition, args.broker.timeout());
     let (topic, ranges) =
         offsets::resolve_available(&mut cluster, &args.name, wanted, args.before, wait)?;

@@ -3,6 +3,7 @@
 mod damaged;
 mod examples;
 mod failover;
+mod guards;
 mod operating;
 
 use crate::broker::Broker;

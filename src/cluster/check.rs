@@ -6,6 +6,7 @@ mod rules;
 
 use super::status::NAMED_MAX;
 use super::status::survey::{self, Configs};
+use super::visibility;
 use crate::cli::BrokerArg;
 use crate::output::{count, json_text, print, visible};
 use crate::store;
@@ -89,9 +90,11 @@ fn wait(args: &CheckArgs) -> Result<Issues> {
 
 fn check(args: &CheckArgs) -> Result<Issues> {
     let survey = survey::take(&args.broker, Configs::Read)?;
+    let is_in_doubt = survey.controller.is_some() && !survey.counts_hidden_topics;
+    let doubt = is_in_doubt.then(|| Issue::new("hidden_topics", visibility::UNKNOWN.into()));
     if let Some(target) = &args.can_stop {
         let problems = rules::stop(&survey, &target.nodes(&survey)?, args.allow_unavoidable);
-        return Ok(Issues { problems, warnings: Vec::new() });
+        return Ok(Issues { problems, warnings: Vec::from_iter(doubt) });
     }
     let mut issues = match survey.controller {
         Some(_) => {
@@ -107,6 +110,7 @@ fn check(args: &CheckArgs) -> Result<Issues> {
     issues.problems.splice(..0, rules::health(&survey));
     issues.warnings.extend(rules::single_replicas(&survey));
     issues.warnings.extend(racks::majorities(&survey));
+    issues.warnings.extend(doubt);
     Ok(issues)
 }
 

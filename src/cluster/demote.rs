@@ -1,6 +1,7 @@
 //! `sordini cluster demote`: takes the leaderships off a node, which keeps its replicas.
 
 use crate::cli::BrokerArg;
+use crate::cluster::visibility::Visibility;
 use crate::output::{Progress, complete, count, json_text, print, visible};
 use anyhow::Result;
 use clap::Args;
@@ -76,7 +77,8 @@ pub fn run(args: &DemoteArgs) -> Result<()> {
         (false, "where no other node that may lead is in sync; it hands over once one is"),
         (true, "which it is handing over; run the command again to wait longer"),
     ];
-    complete(causes.into_iter().filter_map(explain).collect())
+    let hidden = waits.then(|| Visibility::of(cluster).missing()).flatten();
+    complete(causes.into_iter().filter_map(explain).chain(hidden).collect())
 }
 
 /// What the node leads once nothing more can be handed over, or after `timeout` without progress.

@@ -5,6 +5,7 @@
 use super::status::survey::{self, Configs};
 use super::{features, reassign, resize, status};
 use crate::cli::BrokerArg;
+use crate::cluster::visibility::Visibility;
 use crate::output::{Progress, complete, json_text, print, story};
 use crate::profile::{HIDDEN, is_secret, write_private};
 use crate::registry::Registry;
@@ -77,6 +78,9 @@ pub fn run(args: &DiagnosticsArgs) -> Result<()> {
         status::versions::add(&mut survey);
         let down = survey.nodes.iter().filter(|(_, node)| node.address.is_none());
         missing.extend(down.map(|(id, _)| format!("node {id} is down")));
+        if survey.hidden_topics > 0 {
+            missing.extend(Visibility::Hidden(survey.hidden_topics).missing());
+        }
         has_quorum = survey.controller.is_some();
         Ok(status::as_json(&survey))
     });
@@ -103,9 +107,11 @@ pub fn run(args: &DiagnosticsArgs) -> Result<()> {
         Ok(transaction::list(cluster, true, wait, missing)?.into())
     });
     bundle.add("quotas", |_| Ok(json!(cluster.with_retries(wait, quota::all)?)));
+    let mut hosts = vec![cluster.bootstrap_address().host.clone()];
+    hosts.extend(cluster.nodes().into_iter().flatten().map(|(_, node)| node.host.clone()));
     for url in &args.http {
-        let all = args.broker.client.merged(args.broker.names_brokers())?;
-        let mut server = Registry::new(url, &all, Duration::ZERO)?;
+        let mut server =
+            Registry::of_node(url, &hosts, &args.broker.client, args.broker.names_brokers())?;
         let url = without_credentials(url);
         let metrics = bundle.attempt("metrics", |_| {
             Ok(String::from_utf8_lossy(&server.exchange("GET", "/metrics", None)?)

@@ -1,6 +1,7 @@
 //! `sordini cluster elect`: preferred leader elections.
 
 use crate::cli::BrokerArg;
+use crate::cluster::visibility::Visibility;
 use crate::output::{complete, count, listing, story};
 use crate::topic::{Selection, selection, selects};
 use anyhow::Result;
@@ -93,6 +94,9 @@ pub fn run(args: &ElectArgs) -> Result<()> {
     listing(args.json, &columns, &Vec::from_iter(rows.into_values()))?;
     if !args.dry_run {
         eprintln!("elected {}", count(elected, "preferred leader"));
+    }
+    if args.topics.is_empty() {
+        Visibility::of(cluster).warn();
     }
     complete(missing)
 }

@@ -11,6 +11,7 @@ pub mod reassign;
 mod recover;
 pub mod resize;
 pub mod status;
+pub mod visibility;
 
 use anyhow::Result;
 use clap::{Args, Subcommand};

@@ -4,8 +4,8 @@ use super::features::is_sordini;
 use super::resize::survey::{self, Move, Survey};
 use super::resize::{self, MoveArgs};
 use crate::cli::BrokerArg;
-use crate::confirm::Confirm;
-use crate::output::{cell, count, json_text, listing, print, size, table};
+use crate::confirm::{self, Confirm};
+use crate::output::{cell, count, json_text, listing, print, size, table, warn};
 use crate::topic::{Selection, selection, selects};
 use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
@@ -61,6 +61,9 @@ pub struct StartArgs {
     /// "replicas": [2, 3, 4]}]}
     #[arg(long, visible_alias = "reassignment-json-file", value_name = "FILE")]
     file: Option<PathBuf>,
+    /// Do not ask or warn if a partition gets fewer replicas
+    #[arg(long, short)]
+    yes: bool,
     #[command(flatten)]
     moves: MoveArgs,
     #[command(flatten)]
@@ -148,7 +151,8 @@ fn start(mut args: StartArgs) -> Result<()> {
     for Target { topic, partition: index, replicas, log_dirs } in &args.targets {
         let name = format!("{topic}-{index}");
         let partition = known.get(&(topic.as_str(), *index));
-        let partition = partition.with_context(|| format!("there is no partition {name}"))?;
+        let partition =
+            partition.with_context(|| format!("there is no partition {name}, or ACLs hide it"))?;
         let to = Vec::from_iter(replicas.iter().copied().map(NodeId));
         let is_set = !to.is_empty() && BTreeSet::from_iter(&to).len() == to.len();
         ensure!(is_set, "{name}: expected one or more different nodes, got {replicas:?}");
@@ -162,7 +166,28 @@ fn start(mut args: StartArgs) -> Result<()> {
         ensure!(moves.insert(one.place(), one).is_none(), "{name} is given twice");
     }
     let moves = Vec::from_iter(moves.into_values().filter(|one| one.from != one.to));
+    match reduction(&moves).filter(|_| !args.yes) {
+        Some(risk) if args.moves.dry_run => warn(&risk),
+        Some(risk) => confirm::despite(&risk, "delete these replicas")?,
+        None => {}
+    }
     resize::execute(cluster, timeout, (&survey, &moves), &args.moves)
+}
+
+/// Describes the moves that lower a replication factor: `t-0=2` is an easy slip for "lead on 2".
+fn reduction(moves: &[Move]) -> Option<String> {
+    let mut fewer = moves.iter().filter(|one| one.to.len() < one.from.len());
+    let Move { topic, index, from, to, .. } = fewer.next()?;
+    let others = match fewer.count() {
+        0 => String::new(),
+        more => format!(", and {} will also have fewer", count(more as u64, "other partition")),
+    };
+    Some(format!(
+        "{topic}-{index} goes from {} replicas to {}{others}. To change only a leader, list all \
+         replicas with the leader first; if fewer are meant, add --yes",
+        from.len(),
+        to.len()
+    ))
 }
 
 /// The rows of `reassignment list`. The bytes are null while a new replica has no size.

@@ -1,7 +1,10 @@
 //! `sordini cluster recover`: unclean elections for partitions that have lost their majority.
 
 use crate::cli::BrokerArg;
-use crate::output::{Progress, count, json_text, print, remark, size, story, table, visible};
+use crate::cluster::visibility::Visibility;
+use crate::output::{
+    Progress, complete, count, json_text, print, remark, size, story, table, visible,
+};
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use serde_json::{Value, json};
@@ -66,11 +69,21 @@ type Ends = BTreeMap<(Str, i32), i64>;
 
 /// Runs the command.
 pub fn run(args: &RecoverArgs) -> Result<()> {
-    let mut cluster = args.broker.connect()?;
+    let mut cluster = match args.execute {
+        true => args.broker.connect_for("hold unclean elections")?,
+        false => args.broker.connect()?,
+    };
     let mut offline = selected(&mut cluster, args)?;
     offline.retain(|_, partition| partition.leader_id < 0);
     let (copies, mut ends) = (copies(&mut cluster, &offline)?, Ends::new());
-    let done = recover(&mut cluster, args, (&offline, &copies), &mut ends);
+    let seen = if args.topic.is_some() { Visibility::All } else { Visibility::of(&mut cluster) };
+    let done = match (offline.is_empty(), seen) {
+        (true, Visibility::All) => {
+            remark(args.json, "every partition has a leader; there is nothing to recover\n")
+        }
+        (true, _) => remark(args.json, "every partition that you may describe has a leader\n"),
+        (false, _) => recover(&mut cluster, args, (&offline, &copies), &mut ends),
+    };
     if args.json {
         let row = |(place, partition): (&(Str, i32), &MetadataResponsePartition)| {
             let running = copies.get(place).into_iter().flatten();
@@ -80,7 +93,7 @@ pub fn run(args: &RecoverArgs) -> Result<()> {
         };
         print(&json_text(Value::from_iter(offline.iter().map(row))))?;
     }
-    done
+    done.and(complete(Vec::from_iter(seen.missing())))
 }
 
 fn recover(
@@ -90,9 +103,6 @@ fn recover(
     ends: &mut Ends,
 ) -> Result<()> {
     let say = |text: &str| remark(args.json, text);
-    if offline.is_empty() {
-        return say("every partition has a leader; there is nothing to recover\n");
-    }
     say(&plan(offline, copies))?;
     let down: BTreeSet<i32> = offline.values().flat_map(|p| p.offline_replicas.clone()).collect();
     let confirmation = match down.is_empty() {

@@ -9,6 +9,7 @@ pub mod survey;
 mod watch;
 
 use crate::cli::BrokerArg;
+use crate::cluster::visibility::Visibility;
 use crate::output::{complete, count, print, remark};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
@@ -105,6 +106,7 @@ pub fn rebalance(args: &RebalanceArgs) -> Result<()> {
         let partitions = count(pinned as u64, "partition");
         eprintln!("left out: {partitions} without a leader, or already being reassigned");
     }
+    Visibility::of(&mut cluster).warn();
     let moves = advice::plan(&mut cluster, timeout, &survey, args.by)?;
     execute(&mut cluster, timeout, (&survey, &moves), &args.moves)
 }
@@ -154,6 +156,7 @@ pub fn decommission(args: &DecommissionArgs) -> Result<()> {
         return Ok(());
     }
     mark(&mut cluster, SET, true)?;
+    Visibility::of(&mut cluster).warn();
     for partition in &mut survey.partitions {
         partition.layout.is_pinned &= !partition.layout.replicas.contains(&node);
         if partition.is_internal {

@@ -95,6 +95,7 @@ pub fn as_json(survey: &Survey) -> Value {
         "quorum": survey.controller.is_some(),
         "nodes": survey.nodes.iter().map(node).collect::<Vec<_>>(),
         "partitions": numbers,
+        "hidden_topics": survey.controller.map(|_| survey.hidden_topics),
         "affected": affected(survey).into_iter().map(partition).collect::<Vec<_>>(),
     })
 }

@@ -3,7 +3,7 @@
 use super::ConsumeArgs;
 use super::format::{self, Format};
 use crate::output::{count, story, visible};
-use crate::registry::Converter;
+use crate::registry::{Converter, Decoded};
 use anyhow::Result;
 use sordini_client::ConsumerRecord;
 use std::io::Write;
@@ -40,8 +40,8 @@ impl Renderer {
             None => write_json(found, [("key", key), ("value", value)], out)?,
             Some(format) => {
                 let mut record = *found.record;
-                record.key = key.as_ref().map(|(_, text)| text.as_bytes()).or(record.key);
-                record.value = value.as_ref().map(|(_, text)| text.as_bytes()).or(record.value);
+                record.key = key.as_ref().map(|key| key.json.as_bytes()).or(record.key);
+                record.value = value.as_ref().map(|value| value.json.as_bytes()).or(record.value);
                 format.write(&ConsumerRecord { record: &record, ..*found }, out);
             }
         }
@@ -65,14 +65,20 @@ impl Renderer {
 /// The decoded text is copied as it is, since a parser would round its decimals.
 fn write_json(
     found: &ConsumerRecord<'_>,
-    decoded: [(&str, Option<(i32, String)>); 2],
+    decoded: [(&str, Option<Decoded>); 2],
     out: &mut Vec<u8>,
 ) -> Result<()> {
     let object = found.to_json();
     for (n, (name, plain)) in object.as_object().into_iter().flatten().enumerate() {
         write!(out, "{}\"{name}\":", if n == 0 { '{' } else { ',' })?;
         match decoded.iter().find(|(part, _)| *part == name.as_str()) {
-            Some((_, Some((id, text)))) => write!(out, r#"{{"json":{text},"schema_id":{id}}}"#)?,
+            Some((_, Some(Decoded { schema_id, message, json }))) => {
+                write!(out, r#"{{"json":{json},"schema_id":{schema_id}"#)?;
+                if let Some(name) = message {
+                    write!(out, r#","message":{}"#, serde_json::json!(name))?;
+                }
+                out.push(b'}');
+            }
             _ => write!(out, "{plain}")?,
         }
     }

@@ -5,14 +5,14 @@ use crate::cli::BrokerArg;
 use crate::cluster::features::is_sordini;
 use crate::confirm::Confirm;
 use crate::group::config::DYNAMIC_GROUP_CONFIG;
-use crate::output::{Progress, combine_errors, count, listing, visible};
+use crate::output::{Progress, combine_errors, count, listing, visible, warn};
 use crate::quota::{self, Quota};
 use crate::topic::SOURCE_TOPIC;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use serde_json::{Value, json};
 use sordini_client::admin::{self, ConfigResource, NewTopic};
-use sordini_client::{Cluster, Str, check_code};
+use sordini_client::{Cluster, ErrorCode, Str, check_code, error_code};
 use sordini_core::acl::Kind;
 use sordini_core::config::table;
 use sordini_core::metadata::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
@@ -70,6 +70,7 @@ pub fn run(args: &ApplyArgs) -> Result<()> {
     }
     let left_out = std::mem::take(&mut file.left_out);
     let changes = plan(cluster, file, args)?;
+    validate(cluster, wait, &changes)?;
     let rows = changes.iter().map(Change::row).collect::<Result<Vec<_>>>()?;
     listing(args.json, &["change", "name", "values"], &rows)?;
     left_out.iter().for_each(|what| eprintln!("left out: {}", visible(what)));
@@ -124,25 +125,29 @@ impl Definitions {
 
 /// Fails before anything is changed if the file cannot be met.
 fn plan(cluster: &mut Cluster, file: Definitions, args: &ApplyArgs) -> Result<Vec<Change>> {
-    let counts = admin::describe_topics(cluster)?.into_iter();
+    let topics = admin::describe_topics(cluster)?.into_iter();
+    let topics = BTreeMap::from_iter(topics.map(|t| (t.name.to_string(), t.partitions)));
     let counts =
-        BTreeMap::from_iter(counts.map(|t| (t.name.to_string(), t.partitions.len() as i32)));
-    let (node, nodes) = cluster.nodes().map(|all| (all.keys().next().copied(), all.len()))?;
+        BTreeMap::from_iter(topics.iter().map(|(name, all)| (name.clone(), all.len() as i32)));
+    let node = cluster.nodes()?.keys().next().copied();
     let mut changes = Vec::new();
     for (name, topic) in file.topics {
         let (mut configs, wanted) = (topic.configs, topic.partitions);
+        let replicas = args.replicas.unwrap_or(topic.replicas);
         let Some(found) = counts.get(&name) else {
-            let replicas = args.replicas.unwrap_or(topic.replicas);
-            ensure!(
-                replicas as usize <= nodes,
-                "{name} needs {replicas} brokers, and {nodes} are up; start more, or use --replicas"
-            );
             let new = NewTopic::new(name).partitions(wanted).replication_factor(replicas);
             let new = configs.into_iter().fold(new, |new, (key, value)| new.config(key, value));
             changes.push(Change::CreateTopic(new));
             continue;
         };
         ensure!(*found == wanted, "{name} has {found} partitions here, and {wanted} in the file");
+        if let Some(other) = topics[&name].iter().find(|p| p.replicas.len() != replicas as usize) {
+            warn(&format!(
+                "{name} keeps its {}; `sordini topic alter {name} --replicas {replicas}` changes \
+                 that",
+                count(other.replicas.len() as u64, "replica")
+            ));
+        }
         let own = admin::describe_configs(cluster, &name, None)?;
         let own = values(own, |one| one.config_source == SOURCE_TOPIC);
         configs.retain(|key, value| own.get(key) != Some(&*value));
@@ -193,6 +198,37 @@ fn plan(cluster: &mut Cluster, file: Definitions, args: &ApplyArgs) -> Result<Ve
     Ok(changes)
 }
 
+/// Has the controller judge the changes of topics, by its own rules.
+fn validate(cluster: &mut Cluster, wait: Duration, changes: &[Change]) -> Result<()> {
+    let (mut progress, mut errors) = (Progress::pieces(changes.len() as u64, "checks"), Vec::new());
+    for (change, done) in changes.iter().zip(1..) {
+        let checked = cluster.with_retries(wait, |cluster| match change {
+            Change::CreateTopic(topic) => {
+                admin::create_assigned_topic(cluster, topic, &BTreeMap::new(), true).map(drop)
+            }
+            Change::ConfigureTopic(name, all) => {
+                ConfigResource::Topic(name).alter(cluster, pairs(all), true)
+            }
+            _ => Ok(()),
+        });
+        if let Err(error) = checked {
+            errors.push(match error_code(&error) {
+                None => return Err(error),
+                Some(ErrorCode::INVALID_REPLICATION_FACTOR) => {
+                    error.context("start more brokers, or use --replicas")
+                }
+                Some(_) => error,
+            });
+        }
+        progress.set(done);
+    }
+    combine_errors(errors).context("nothing was changed")
+}
+
+fn pairs(configs: &Configs) -> impl Iterator<Item = (&str, Option<&str>)> {
+    configs.iter().map(|(key, value)| (key.as_str(), Some(value.as_str())))
+}
+
 impl Change {
     fn acl(&self) -> Option<AclCreation> {
         if let Change::Acl(acl) = self { Some(acl.clone()) } else { None }
@@ -220,9 +256,6 @@ impl Change {
     }
 
     fn make(&self, cluster: &mut Cluster, wait: Duration) -> Result<()> {
-        fn pairs(configs: &Configs) -> impl Iterator<Item = (&str, Option<&str>)> {
-            configs.iter().map(|(key, value)| (key.as_str(), Some(value.as_str())))
-        }
         cluster.with_retries(wait, |cluster| match self {
             Change::CreateTopic(topic) => admin::create_topic(cluster, topic).map(drop),
             Change::CreateInternal(name) => {

@@ -6,13 +6,15 @@ use crate::acl::{self, Acl};
 use crate::broker::SOURCE_DEFAULT;
 use crate::cli::BrokerArg;
 use crate::client_metrics::configured;
+use crate::cluster::visibility::Visibility;
 use crate::group::config::DYNAMIC_GROUP_CONFIG;
 use crate::output::{Progress, count, json_text, print, visible};
 use crate::quota::{self, Quota};
 use crate::topic::SOURCE_TOPIC;
 use anyhow::Result;
 use clap::Subcommand;
-use serde::{Deserialize, Serialize};
+use serde::de::{Error, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;
 use sordini_client::admin::{self, ConfigResource};
 use sordini_client::{Cluster, ErrorCode, check_code, error_code};
@@ -52,9 +54,11 @@ type Configs = BTreeMap<String, String>;
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 struct Definitions {
+    #[serde(deserialize_with = "distinct")]
     topics: BTreeMap<String, Topic>,
     /// The partition count of each coordinator's topic.
     internal_topics: BTreeMap<String, i32>,
+    #[serde(deserialize_with = "distinct")]
     group_configs: BTreeMap<String, Configs>,
     acls: Vec<Acl>,
     quotas: Vec<Quota>,
@@ -67,8 +71,34 @@ struct Definitions {
 struct Topic {
     partitions: i32,
     replicas: i16,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "distinct")]
     configs: Configs,
+}
+
+/// Refuses a name that comes twice. Otherwise the last entry would silently replace the first.
+fn distinct<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    input: D,
+) -> Result<BTreeMap<String, T>, D::Error> {
+    struct Entries<T>(BTreeMap<String, T>);
+
+    impl<'de, T: Deserialize<'de>> Visitor<'de> for Entries<T> {
+        type Value = BTreeMap<String, T>;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("a map")
+        }
+
+        fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self::Value, A::Error> {
+            while let Some((name, value)) = map.next_entry::<String, T>()? {
+                if self.0.insert(name.clone(), value).is_some() {
+                    return Err(A::Error::custom(format!("{name:?} is defined twice")));
+                }
+            }
+            Ok(self.0)
+        }
+    }
+
+    input.deserialize_map(Entries(BTreeMap::new()))
 }
 
 /// Runs a command on definitions.
@@ -78,6 +108,7 @@ pub fn run(command: DefinitionsCommand) -> Result<()> {
             let mut cluster = broker.connect()?;
             let mut all = cluster.with_retries(broker.timeout(), read)?;
             all.left_out.extend(left_out(&mut cluster)?);
+            all.left_out.extend(Visibility::of(&mut cluster).missing());
             all.left_out.iter().for_each(|what| eprintln!("left out: {}", visible(what)));
             Ok(print(&json_text(json!(all)))?)
         }

@@ -1,5 +1,6 @@
 //! `sordini group config`: show and change a group's configs.
 
+use crate::broker::not_set;
 use crate::cli::BrokerArg;
 use crate::output::{count, json_text, print, table, visible};
 use crate::units::setting;
@@ -34,6 +35,8 @@ pub fn run(args: ConfigArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     let changes = (args.set.len() + args.unset.len()) as u64;
     if changes > 0 {
+        let describe = || describe_group_configs(&mut cluster, &args.name);
+        let changes = changes - not_set(&args.unset, DYNAMIC_GROUP_CONFIG, describe) as u64;
         let set = args.set.iter().map(|(name, value)| (name.as_str(), Some(value.as_str())));
         let unset = args.unset.iter().map(|name| (name.as_str(), None));
         alter_group_configs(&mut cluster, &args.name, set.chain(unset))?;

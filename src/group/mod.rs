@@ -145,7 +145,7 @@ pub fn to_json((group, lag): &Listed) -> Value {
 }
 
 fn delete(args: DeleteArgs) -> Result<()> {
-    let mut cluster = args.broker.connect()?;
+    let mut cluster = args.broker.connect_for(&format!("delete {}", args.names.join(", ")))?;
     let wait = args.broker.timeout();
     let done = cluster.call_coordinators(named(&args.names), wait, |link, groups_names| {
         let request = DeleteGroupsRequest { groups_names, ..Default::default() };

@@ -69,7 +69,10 @@ type Plan = BTreeMap<(Str, i32), Change>;
 
 /// Runs the command.
 pub fn run(args: ResetArgs) -> Result<()> {
-    let mut cluster = args.broker.connect()?;
+    let mut cluster = match args.execute {
+        true => args.broker.connect_for(&format!("reset the offsets of {}", args.name))?,
+        false => args.broker.connect()?,
+    };
     let wait = args.broker.timeout();
     let name = Str::from(args.name.as_str());
     let group = describe(&mut cluster, &name, wait)?;

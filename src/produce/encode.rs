@@ -40,7 +40,13 @@ impl<'a> Encoder<'a> {
     pub fn encode(&mut self, mut record: JsonRecord) -> Result<JsonRecord> {
         for (at, part) in [&mut record.key, &mut record.value].into_iter().enumerate() {
             if let (Some(id), Some(text)) = (self.ids[at].or(record.schema_ids[at]), part) {
-                let encoded = self.converter()?.encode(id, text);
+                let chosen = [&self.args.key_message, &self.args.value_message][at].as_deref();
+                let converter = self.converter()?;
+                let encoded = converter.has_messages(id).and_then(|has_messages| {
+                    // An option may convert the record to another schema language.
+                    let own = record.messages[at].as_deref().filter(|_| has_messages);
+                    converter.encode(id, chosen.or(own), text)
+                });
                 *text = encoded.with_context(|| format!("cannot encode the {}", PARTS[at]))?;
             }
         }

@@ -20,6 +20,8 @@ pub struct JsonRecord {
     pub partition: Option<i32>,
     /// The schemas of a key and a value that are JSON text, and have yet to be encoded.
     pub schema_ids: [Option<i32>; 2],
+    /// Their Protobuf messages.
+    pub messages: [Option<String>; 2],
 }
 
 /// What `consume --decode` writes. The text is not parsed, which would round its decimals.
@@ -28,6 +30,7 @@ pub struct JsonRecord {
 struct Decoded {
     json: Box<RawValue>,
     schema_id: i32,
+    message: Option<String>,
 }
 
 impl JsonRecord {
@@ -42,13 +45,14 @@ impl JsonRecord {
         if let Some(name) = object.keys().find(|name| !FIELDS.contains(&name.as_str())) {
             bail!("unknown field {name:?}; expected {}", FIELDS.join(", "));
         }
-        let mut schema_ids = [None; 2];
-        for (name, id) in ["key", "value"].into_iter().zip(&mut schema_ids) {
+        let (mut schema_ids, mut messages) = ([None; 2], [None, None]);
+        for (at, name) in ["key", "value"].into_iter().enumerate() {
             if let Some(part) = object.get_mut(name).filter(|part| part.get("json").is_some()) {
                 let raw: BTreeMap<String, &RawValue> = serde_json::from_slice(line)?;
                 let decoded = serde_json::from_str::<Decoded>(raw[name].get());
                 let decoded = decoded.with_context(|| format!("{name:?}"))?;
-                (*part, *id) = (decoded.json.get().into(), Some(decoded.schema_id));
+                *part = decoded.json.get().into();
+                (schema_ids[at], messages[at]) = (Some(decoded.schema_id), decoded.message);
             }
         }
         let mut field = |name| object.remove(name).unwrap_or_default();
@@ -68,6 +72,7 @@ impl JsonRecord {
             timestamp: timestamp.filter(|ms| *ms >= 0),
             partition: serde_json::from_value(field("partition")).context("\"partition\"")?,
             schema_ids,
+            messages,
         })
     }
 }

@@ -60,6 +60,12 @@ pub struct ProduceArgs {
     /// The same for keys
     #[arg(long, value_name = "SCHEMA")]
     key_schema: Option<String>,
+    /// The message of a Protobuf --value-schema [default: that of a --json line, or the first]
+    #[arg(long, value_name = "NAME", requires = "value_schema")]
+    value_message: Option<String>,
+    /// The same for keys
+    #[arg(long, value_name = "NAME", requires = "key_schema")]
+    key_message: Option<String>,
     #[command(flatten)]
     registry: RegistryArg,
     /// Add a header to every record; may be repeated

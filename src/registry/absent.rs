@@ -1,6 +1,6 @@
 //! Stands in for the converter in a build without the schema languages. None can exist.
 
-use super::Registry;
+use super::{Decoded, Registry};
 use anyhow::Result;
 
 pub enum Converter {}
@@ -14,11 +14,15 @@ impl Converter {
         match *self {}
     }
 
-    pub fn decode(&mut self, _: &[u8]) -> Result<Option<Result<(i32, String)>>> {
+    pub fn decode(&mut self, _: &[u8]) -> Result<Option<Result<Decoded>>> {
         match *self {}
     }
 
-    pub fn encode(&mut self, _: i32, _: &[u8]) -> Result<Vec<u8>> {
+    pub fn has_messages(&mut self, _: i32) -> Result<bool> {
+        match *self {}
+    }
+
+    pub fn encode(&mut self, _: i32, _: Option<&str>, _: &[u8]) -> Result<Vec<u8>> {
         match *self {}
     }
 }

@@ -1,6 +1,6 @@
 //! Converts records from and to JSON. Schemas are parsed in a worker process with limits.
 
-use super::{Refused, Registry, version_path};
+use super::{Decoded, Refused, Registry, version_path};
 use anyhow::{Context, Result, anyhow};
 use serde_json::Value;
 use sordini_http::{Schema, SchemaConverter};
@@ -30,18 +30,29 @@ impl Converter {
 
     /// The schema ID and the JSON text of bytes that begin with a schema ID. The inner error is
     /// the record's own; the outer one is the registry's.
-    pub fn decode(&mut self, bytes: &[u8]) -> Result<Option<Result<(i32, String)>>> {
+    pub fn decode(&mut self, bytes: &[u8]) -> Result<Option<Result<Decoded>>> {
         let Some(id) = Schema::id_of(bytes) else { return Ok(None) };
         self.load(id)?;
-        let text = self.schema(id).and_then(|schema| self.worker.decode(schema, bytes));
-        Ok(Some(text.map(|text| (id, text))))
+        Ok(Some(self.schema(id).and_then(|schema| {
+            let json = self.worker.decode(schema, bytes)?;
+            Ok(Decoded { schema_id: id, message: self.worker.message_name(schema, bytes)?, json })
+        })))
+    }
+
+    /// Whether a schema is Protobuf.
+    pub fn has_messages(&mut self, id: i32) -> Result<bool> {
+        self.load(id)?;
+        Ok(self.schema(id)?.has_messages())
     }
 
     /// Encodes JSON text with a schema, behind its ID.
-    pub fn encode(&mut self, id: i32, json: &[u8]) -> Result<Vec<u8>> {
+    pub fn encode(&mut self, id: i32, message: Option<&str>, json: &[u8]) -> Result<Vec<u8>> {
         self.load(id)?;
         let json = std::str::from_utf8(json).context("expected JSON in UTF-8")?;
-        self.worker.encode(self.schema(id)?, id, json)
+        match message {
+            Some(name) => self.worker.encode_as(self.schema(id)?, id, name, json),
+            None => self.worker.encode(self.schema(id)?, id, json),
+        }
     }
 
     fn schema(&self, id: i32) -> Result<&Schema> {

@@ -1,6 +1,8 @@
 //! Hanging transactions: open in a partition, and unknown to the coordinators.
 
-use super::{AbortArgs, is_open, matching};
+use super::census::{Census, NothingHidden};
+use super::{AbortArgs, is_open};
+use crate::cluster::visibility::Visibility;
 use crate::output::{complete, listing, story, visible};
 use crate::topic::Selection;
 use anyhow::{Context, Result, bail, ensure};
@@ -13,7 +15,6 @@ use sordini_wire::message::describe_producers::{
     DescribeProducersRequest, ProducerState, TopicRequest,
 };
 use sordini_wire::message::describe_transactions::TransactionState;
-use sordini_wire::message::list_transactions::ListTransactionsRequest;
 use sordini_wire::message::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
@@ -30,12 +31,11 @@ pub struct Open {
     verdict: Verdict,
 }
 
-#[derive(PartialEq, Eq)]
 enum Verdict {
     /// The coordinator of this transactional ID will end it.
     Coordinated(Str),
-    Hanging,
-    /// It may belong to a coordinator that is unavailable.
+    Hanging(NothingHidden),
+    /// It may belong to a coordinator that is unavailable, or to an ID that ACLs hide.
     Unknown,
 }
 
@@ -47,7 +47,7 @@ impl Open {
     pub fn row(&self) -> Value {
         let (verdict, id) = match &self.verdict {
             Verdict::Coordinated(id) => ("open", Some(&**id)),
-            Verdict::Hanging => ("hanging", None),
+            Verdict::Hanging(_) => ("hanging", None),
             Verdict::Unknown => ("unknown", None),
         };
         let Open { partition: (topic, index), producer, .. } = self;
@@ -83,6 +83,7 @@ pub fn find(
     missing: &mut Vec<String>,
 ) -> Result<Vec<Open>> {
     if topics.is_empty() {
+        missing.extend(Visibility::of(cluster).missing());
         for topic in describe_topics(cluster)? {
             // Each lookup would wait a moment for the topic's offline partitions.
             let (led, offline): (Vec<i32>, Vec<i32>) =
@@ -98,16 +99,14 @@ pub fn find(
         return Ok(all);
     }
     let producers = BTreeSet::from_iter(all.iter().map(|open| open.producer.producer_id));
-    let producer_id_filters = producers.into_iter().collect();
-    let request = ListTransactionsRequest { producer_id_filters, ..Default::default() };
-    let before = missing.len();
-    let states = matching(cluster, &request, wait, missing)?;
+    let census = Census::take(cluster, &producers, wait, missing)?;
     let mut suspects: BTreeMap<String, Vec<i32>> = BTreeMap::new();
     for open in &mut all {
-        open.verdict = match states.iter().find(|state| open.belongs_to(state)) {
+        open.verdict = match census.states.iter().find(|state| open.belongs_to(state)) {
             Some(state) => Verdict::Coordinated(state.transactional_id.clone()),
-            None if missing.len() > before => Verdict::Unknown,
-            None => Verdict::Hanging,
+            None => census
+                .vouches_for(open.producer.producer_id)
+                .map_or(Verdict::Unknown, Verdict::Hanging),
         };
         if !open.is_coordinated() {
             suspects.entry(open.partition.0.to_string()).or_default().push(open.partition.1);
@@ -181,17 +180,30 @@ pub fn abort(args: &AbortArgs) -> Result<()> {
         ),
     })?;
     listing(args.json, &COLUMNS, &[open.row()])?;
-    if let (Verdict::Coordinated(id), false) = (&open.verdict, args.force) {
-        bail!("it does not hang; abort it whole with `sordini transaction abort {}`", visible(id));
+    match &open.verdict {
+        Verdict::Hanging(_) => {}
+        _ if args.force => {}
+        Verdict::Coordinated(id) => bail!(
+            "it does not hang; abort it whole with `sordini transaction abort {}`",
+            visible(id)
+        ),
+        Verdict::Unknown => bail!(
+            "a coordinator may have committed it, or may still do so ({}). With --force, it is \
+             aborted in this partition alone",
+            missing.join("; ")
+        ),
     }
-    ensure!(
-        args.force || open.verdict == Verdict::Hanging,
-        "an unavailable coordinator may have committed it ({}); restore that, or add --force",
-        missing.join("; ")
-    );
     if !args.confirm.to("abort this transaction")? {
         return Ok(());
     }
+    // A marker names no offset, so it would end the producer's next transaction instead.
+    missing.clear();
+    let now = open_in(cluster, &[(topic.clone(), vec![index])], wait, &mut missing)?;
+    ensure!(
+        now.iter().any(|still| still.identity() == open.identity()),
+        "nothing was changed: {}",
+        missing.first().map_or("the transaction has ended meanwhile", String::as_str)
+    );
     let (name, partition_indexes) = (open.partition.0, vec![index]);
     let marker = WritableTxnMarker {
         producer_id: open.producer.producer_id,

@@ -1,5 +1,6 @@
 //! `sordini transaction`: what the coordinators know of transactions (KIP-664).
 
+mod census;
 mod hanging;
 
 use crate::cli::BrokerArg;
@@ -11,7 +12,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use sordini_client::producer::Transaction;
 use sordini_client::time::rfc3339;
-use sordini_client::{Cluster, ErrorCode, Str, check_code, error_code};
+use sordini_client::{AllListed, Cluster, ErrorCode, Str, check_code, error_code};
 use sordini_core::metadata::TRANSACTION_TOPIC;
 use sordini_wire::message::describe_transactions::{DescribeTransactionsRequest, TransactionState};
 use sordini_wire::message::list_transactions::ListTransactionsRequest;
@@ -142,7 +143,7 @@ pub fn list(
 ) -> Result<Vec<Value>> {
     let state_filters = OPEN.into_iter().filter(|_| only_open).map(Str::of).collect();
     let request = ListTransactionsRequest { state_filters, ..Default::default() };
-    Ok(matching(cluster, &request, wait, missing)?.iter().map(row).collect())
+    Ok(matching(cluster, &request, wait, missing)?.0.iter().map(row).collect())
 }
 
 /// The transactions that pass a request's filters, on the coordinators that are available.
@@ -151,12 +152,14 @@ fn matching(
     request: &ListTransactionsRequest,
     wait: Duration,
     missing: &mut Vec<String>,
-) -> Result<Vec<TransactionState>> {
-    let listed = cluster.call_all_coordinators(TRANSACTION_TOPIC, wait, |cluster, node| {
-        let response = cluster.broker(node)?.call(request)?;
+) -> Result<(Vec<TransactionState>, Option<AllListed>)> {
+    let ask = |cluster: &mut Cluster, node: i32, unknown_tags| {
+        let request = ListTransactionsRequest { unknown_tags, ..request.clone() };
+        let response = cluster.broker(node)?.call(&request)?;
         check_code(response.error_code, None, || format!("list the transactions of node {node}"))?;
-        Ok(response.transaction_states)
-    })?;
+        Ok((response.transaction_states, response.unknown_tags))
+    };
+    let (listed, confirmed) = cluster.list_from_coordinators(TRANSACTION_TOPIC, wait, ask)?;
     missing.extend(listed.missing.into_iter().map(|why| why + ", whose transactions are left out"));
     let ids = BTreeSet::from_iter(listed.found.into_iter().flatten().map(|t| t.transactional_id));
     let mut all = Vec::new();
@@ -170,7 +173,7 @@ fn matching(
             }
         }
     }
-    Ok(all)
+    Ok((all, confirmed))
 }
 
 fn describe(
@@ -232,8 +235,8 @@ Examples:
   sordini transaction find-hanging
   sordini transaction find-hanging --topic orders --all    whatever holds up read_committed
 
-It needs Read on the topics, and Describe on all transactional IDs: a transaction that you may not
-describe seems to hang. While a coordinator is unavailable, the verdict may be `unknown`.";
+It needs Read on the topics, and Describe on the cluster. The verdict is `unknown` if a coordinator
+is unavailable, or if the transaction may belong to an ID that you may not describe.";
 
 const ABORT_EXAMPLES: &str = "\
 Examples:

@@ -139,7 +139,7 @@ fn list(args: &ListArgs) -> Result<()> {
 }
 
 fn delete(args: &DeleteArgs) -> Result<()> {
-    let mut cluster = args.broker.connect()?;
+    let mut cluster = args.broker.connect_for(&format!("delete {}", args.names.join(", ")))?;
     let request =
         DescribeUserScramCredentialsRequest { users: Some(Vec::new()), ..Default::default() };
     let known = cluster.call(&request)?;

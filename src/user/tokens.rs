@@ -60,7 +60,13 @@ pub fn warn(cluster: &mut Cluster, users: &[String]) {
 
 /// Revokes a user's tokens.
 pub fn revoke(cluster: &mut Cluster, user: &str) -> Result<()> {
-    for token in live(cluster, user)? {
+    let tokens = live(cluster, user)?;
+    if tokens.is_empty() {
+        crate::output::warn(&format!(
+            "no token was revoked: {user} has none, or you lack DescribeTokens on that user"
+        ));
+    }
+    for token in tokens {
         let (id, hmac) = (visible(&token.token_id), token.hmac);
         let request =
             ExpireDelegationTokenRequest { hmac, expiry_time_period_ms: -1, ..Default::default() };

@@ -22,7 +22,7 @@ fn mode(path: impl AsRef<Path>) -> u32 {
 }
 
 /// Whether a command succeeds with these variables, and both of its outputs.
-fn run_in(home: &Path, variables: &[(&str, &str)], words: &str) -> (bool, String) {
+pub fn run_in(home: &Path, variables: &[(&str, &str)], words: &str) -> (bool, String) {
     let mut command = Command::new(PROGRAM);
     command.args(words.split(' ')).current_dir(home).env("XDG_CONFIG_HOME", home);
     let out = output(command.envs(variables.iter().copied()), DEADLINE);

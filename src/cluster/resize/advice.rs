@@ -2,7 +2,7 @@
 
 use super::survey::{Move, Partition, Survey};
 use crate::cluster::balance::{self as command, show};
-use crate::output::{count, visible};
+use crate::output::{count, visible, warn};
 use anyhow::Result;
 use clap::ValueEnum;
 use sordini_client::Cluster;
@@ -104,7 +104,14 @@ fn topic_rules(cluster: &mut Cluster, survey: &Survey) -> Result<TopicRules> {
     let resources = survey.partitions.chunk_by(|a, b| a.topic == b.topic).map(resource).collect();
     let request = DescribeConfigsRequest { resources, ..Default::default() };
     let mut rules = TopicRules::default();
-    for topic in cluster.call_controller(&request)?.results {
+    let results = cluster.call_controller(&request)?.results;
+    if let unread @ 1.. = results.iter().filter(|topic| topic.error_code != 0).count() {
+        let topics = count(unread as u64, "topic");
+        warn(&format!(
+            "cannot read {TOPIC_BALANCE} and {LEADER_RACKS} of {topics}, which may move"
+        ));
+    }
+    for topic in results {
         for config in &topic.configs {
             let value = config.value.as_deref().unwrap_or_default().trim();
             if config.name == *TOPIC_BALANCE && value.eq_ignore_ascii_case("false") {

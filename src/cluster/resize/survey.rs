@@ -1,6 +1,6 @@
 //! Reads a cluster's nodes and partitions, as the planner takes them.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use sordini_client::{Cluster, RETRY_BACKOFF, check_code};
 use sordini_core::metadata::members::nodes::DECOMMISSION;
 use sordini_core::metadata::placement::planner::{self, Layout, Node, Role, Scope};
@@ -184,6 +184,7 @@ pub fn registered(cluster: &mut Cluster) -> Result<BTreeSet<NodeId>> {
         let replicas = log.current_voters.iter().chain(&log.observers);
         nodes.extend(replicas.map(|replica| NodeId(replica.replica_id)));
     }
+    ensure!(!nodes.is_empty(), "the DescribeQuorum response lists no node");
     Ok(nodes)
 }
 

@@ -3,7 +3,7 @@
 use crate::cli::BrokerArg;
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use sordini_client::{Address, Connection, ErrorCode, RETRY_BACKOFF, Security};
+use sordini_client::{Address, Cluster, Connection, ErrorCode, RETRY_BACKOFF, Security};
 use sordini_client::{check_code, is_disconnected, is_retriable};
 use sordini_core::api::describe_quorum::HEALTH_TAG;
 use sordini_core::base::Condition;
@@ -50,6 +50,8 @@ pub struct Survey {
     pub partitions: Vec<Partition>,
     /// Topics that the principal may not describe.
     pub hidden_topics: u64,
+    /// Whether the cluster has told that number; Kafka does not.
+    pub counts_hidden_topics: bool,
 }
 
 /// A registered node.
@@ -171,7 +173,9 @@ fn from_node(address: &Address, security: &Security, configs: Configs) -> Result
         return Ok(survey);
     }
     survey.add_reassignments(connection)?;
-    let hidden = |topics: u64| topics.saturating_sub(metadata.topics.len() as u64);
+    survey.counts_hidden_topics = topics_before.is_some();
+    let hidden =
+        |topics: Option<u64>| topics.unwrap_or(0).saturating_sub(metadata.topics.len() as u64);
     if hidden(topics_before) > 0 {
         // A topic may have been deleted meanwhile.
         survey.hidden_topics = hidden(topics_before.min(describe_quorum(connection)?.1));
@@ -186,16 +190,25 @@ fn operation() -> String {
     "describe the cluster".to_owned()
 }
 
-/// The metadata quorum, and the number of topics if the node tells it.
-fn describe_quorum(connection: &mut Connection) -> Result<(QuorumPartition, u64)> {
+fn quorum_request() -> DescribeQuorumRequest {
     let partitions = vec![DescribeQuorumPartition::default()];
     let topic_name = Str::from(METADATA_TOPIC);
     let topic = DescribeQuorumTopic { topic_name, partitions, ..DescribeQuorumTopic::default() };
     let mut request = DescribeQuorumRequest { topics: vec![topic], ..Default::default() };
     request.unknown_tags.insert(HEALTH_TAG, Bytes::new());
-    let response = connection.call(&request)?;
+    request
+}
+
+/// The number of topics, hidden ones included, if the cluster tells it.
+pub fn topic_count(cluster: &mut Cluster) -> Result<Option<u64>> {
+    Ok(health(&cluster.call(&quorum_request())?.unknown_tags).map(u64::from_be_bytes))
+}
+
+/// The metadata quorum, and the number of topics if the node tells it.
+fn describe_quorum(connection: &mut Connection) -> Result<(QuorumPartition, Option<u64>)> {
+    let response = connection.call(&quorum_request())?;
     check_code(response.error_code, response.error_message.as_deref(), operation)?;
-    let topics = health(&response.unknown_tags).map_or(0, u64::from_be_bytes);
+    let topics = health(&response.unknown_tags).map(u64::from_be_bytes);
     let quorum = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
     let mut quorum = quorum.context("the DescribeQuorum response omits the metadata log")?;
     match ErrorCode(quorum.error_code) {
