@@ -11,6 +11,10 @@
 //! The manifest has the CRC of the footer, and the footer those of the blocks. So a read verifies
 //! every byte, also the base offsets and leader epochs that a batch's own CRC omits.
 
+mod unlisted;
+
+pub use unlisted::{Unlisted, rebuild};
+
 use crate::metadata::remote::{Chunk, ChunkName};
 use crate::partition::aborted::Aborted;
 use bytes::{Buf, BufMut, Bytes, BytesMut};

@@ -62,7 +62,9 @@ impl Node {
     ) -> (Result<StoreReply, String>, Needs) {
         if let StoreCommand::Skip { topic, partition, offset, key } = &command {
             let at = (topic.as_str(), *partition, *offset);
-            let (reply, need) = self.propose(ctx, |admin| skip(admin, at, key.as_deref()));
+            let remains = self.maintenance.tiering.remains(&self.replicas, ctx.now.mono, at);
+            let (reply, need) =
+                self.propose(ctx, |admin| skip(admin, at, key.as_deref(), &remains));
             if let (Ok(StoreReply::Chunk { range, .. }), Some(_)) = (&reply, key) {
                 let (from, last) = (range.from, range.to - 1);
                 let what = format!("skipped offsets {from} to {last} of partition {partition}");

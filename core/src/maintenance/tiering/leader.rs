@@ -25,6 +25,7 @@ impl Tiering {
         is_periodic: bool,
         out: &mut Vec<Output>,
     ) {
+        self.rechecks.prune(replicas, log);
         // A single broker leads from its recovery on, without an election.
         if !cx.local.is_clustered() {
             replicas.rewrite_markers(cx.local, cx.turn.now, log);

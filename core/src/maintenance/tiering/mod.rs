@@ -11,7 +11,9 @@ mod markers;
 mod merge;
 mod pressure;
 mod repair;
+mod salvage;
 mod scrub;
+mod successors;
 mod sweep;
 mod upload;
 mod verdict;
@@ -64,6 +66,7 @@ pub(crate) struct Tiering {
     uploads: Uploads,
     merges: merge::Merges,
     rechecks: repair::Rechecks,
+    salvage: salvage::Salvage,
     sweeper: Sweeper,
     scan: Periodic<LogId>,
     pressure: pressure::Pressure,
@@ -140,6 +143,9 @@ impl Tiering {
             self.sweeper.recount();
         }
         self.sweeper.advance(replicas, cx, judge, out);
+        if let Some(judge) = judge {
+            self.salvage.advance(replicas, cx, judge.losses());
+        }
     }
 
     /// Runs an operator's command about a job, on the controller.
@@ -196,9 +202,16 @@ impl Tiering {
             Some(Purpose::Custody(CustodyTask::Delete(index))) => {
                 self.sweeper.on_deleted(replicas, cx, index, result)
             }
+            Some(Purpose::Custody(CustodyTask::Verify(index))) => {
+                let failed = self.sweeper.on_verified(cx, index, result);
+                if let Some(scrub) = self.cuts.scrub_mut() {
+                    failed.into_iter().for_each(|check| scrub.suspect(check));
+                }
+            }
             Some(Purpose::Custody(task)) => {
                 let judge = Judge::new(&self.cuts, &self.inherited, replicas, cx.local);
-                self.custody.on_store(replicas, cx, judge, (task, result))
+                self.custody.on_store(replicas, cx, judge, (task, result));
+                self.cuts.add_losses(replicas, cx, self.custody.take_losses());
             }
             Some(Purpose::Scrub(epoch, n)) => self.cuts.on_scrub(replicas, cx, (epoch, n), result),
             Some(Purpose::Recheck(log)) => self.on_recheck(replicas, cx, log, &result),
@@ -209,10 +222,12 @@ impl Tiering {
             Some(Purpose::Upload(log) | Purpose::Readback(log)) => {
                 self.uploads.on_store(replicas, cx, log, result)
             }
+            Some(Purpose::Salvage) => self.on_salvage(replicas, cx, result),
             Some(Purpose::Follow) => self.follower.on_store(replicas, result),
             Some(Purpose::Read(part)) => {
                 if result.as_ref().is_err_and(|error| error.kind == StoreErrorKind::NotFound) {
                     self.follower.on_missing(replicas, cx);
+                    self.salvage.on_missing(replicas, cx, part.log, part.chunk);
                 }
                 let now = cx.now();
                 replicas.on_remote_read(cx.waits, now, part, result);
@@ -238,7 +253,7 @@ impl Tiering {
 
     /// What this node knows to be wrong with the objects of partitions.
     pub fn findings(&self, replicas: &Replicas) -> Vec<Finding> {
-        self.cuts.findings(replicas)
+        self.cuts.findings(replicas, &self.salvage)
     }
 
     /// On the controller: how many objects await `sordini store clean`, once it has listed all.

@@ -1,11 +1,12 @@
 //! A leader's part in repairs: it uploads a lost chunk or a gap again while it has the records, and
 //! reads the footer of each chunk once more before it lets them go.
+//! Only a successful read releases segments; after any other result they stay.
 
 use super::scrub::{Check, Finding, Object, Part};
 use super::{Tiering, Warning};
 use crate::context::Context;
 use crate::metadata::FeatureLevel;
-use crate::metadata::remote::Chunk;
+use crate::metadata::remote::{Chunk, ChunkName};
 use crate::peers::frame::{CutBody, CutMessage};
 use crate::replicas::Replicas;
 use crate::replicas::remote::Purpose;
@@ -18,20 +19,24 @@ use sordini_mutant::mutant;
 
 /// The most reads in flight.
 const READS_MAX: usize = 16;
+/// How long a successful read counts, ms.
+const FOUND_MS: u64 = 60_000;
 
 /// The checks that precede the deletion of local segments.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rechecks {
-    /// For each log that waits, the offset below which its chunks were found.
-    found: BTreeMap<LogId, Offset>,
+    /// For each log that waits, the offset below which its chunks were found, and when.
+    found: BTreeMap<LogId, (Offset, Mono)>,
     reading: BTreeMap<LogId, Check>,
-    /// The logs with a lost chunk. They wait for their next periodic visit, so a store that loses
-    /// everything gets one upload in an interval.
+    /// The logs whose check has failed. They wait for their next periodic visit, so a store that
+    /// loses everything gets one upload in an interval.
     repairing: BTreeSet<LogId>,
     /// The logs that wait for a read to end.
     waiting: BTreeSet<LogId>,
-    /// A failing store must not fill the disks, so nothing is checked until then.
-    suspended_until: Mono,
+    /// The checks that have ended with an error, and are repeated.
+    failed: BTreeMap<LogId, Check>,
+    /// The chunks that the controller has reported as lost. An intact footer does not clear them.
+    reported: BTreeSet<(LogId, ChunkName)>,
     warning: Warning,
 }
 
@@ -55,6 +60,9 @@ impl Tiering {
         let partition = replicas.partitions.get(&message.log).filter(|p| p.has_claimed());
         let Some(place) = partition.map(|partition| partition.place()) else { return };
         let chunk = replicas.metadata.manifest(place).and_then(|m| m.object(name));
+        if is_local(replicas, (message.log, name)) {
+            self.rechecks.reported.insert((message.log, name));
+        }
         if chunk.is_some_and(|chunk| !self.uploads.repair(replicas, message.log, chunk)) {
             self.cuts.send(from, CutMessage { body: CutBody::Unrepairable(name), ..message });
         }
@@ -84,12 +92,12 @@ impl Tiering {
         };
         let (own, partition) = (&mut self.rechecks, replicas.partition(log));
         let (place, start) = (partition.place(), partition.start());
-        let found = own.found.get(&log).map_or(start, |found| start.max(*found));
+        let found = own.found.get(&log).filter(|(_, at)| cx.now() < at.after_ms(FOUND_MS));
+        let found = found.map_or(start, |(found, _)| *found);
+        let found = own.first_reported(replicas, log).map_or(found, |at| at.min(found)).max(start);
         let later = replicas.metadata.manifest(place).map_or(&[][..], |m| m.chunks_from(found));
         let next = later.iter().find(|chunk| !chunk.is_gap()).copied();
-        let is_needed = replicas.metadata.feature_level() >= FeatureLevel::STORE_REPAIR
-            && own.suspended_until <= cx.now()
-            && mutant!(O23, found < wanted, false);
+        let is_needed = mutant!(O23, found < wanted, false);
         if is_periodic {
             own.repairing.remove(&log);
         }
@@ -101,7 +109,11 @@ impl Tiering {
         };
         if !is_repairing && !own.reading.contains_key(&log) {
             if own.reading.len() < READS_MAX {
-                own.read(replicas, log, Check::new(Object::Chunk(place, chunk), Part::Summary));
+                let is_reported = own.reported.contains(&(log, chunk.name));
+                let part = if is_reported { Part::Whole } else { Part::Summary };
+                let new = Check::new(Object::Chunk(place, chunk), part);
+                let failed = own.failed.remove(&log).filter(|old| old.object == new.object);
+                own.read(replicas, log, Check { part, ..failed.unwrap_or(new) });
             } else {
                 own.waiting.insert(log);
             }
@@ -127,23 +139,43 @@ impl Tiering {
         match check.judge(result) {
             _ if !is_listed || !replicas.partitions.leads(log) => _ = own.found.remove(&log),
             Finding::Suspect(again) => return own.read(replicas, log, again),
-            Finding::Unknown => {
-                own.suspended_until = cx.now().after_ms(cx.local.config.remote.interval_ms);
-            }
-            Finding::Lost { is_corrupt } if self.uploads.repair(replicas, log, &chunk) => {
-                let (key, how) =
-                    (check.object.key(), if is_corrupt { "corrupt" } else { "missing" });
-                own.warning.report(cx.turn, &format!("{key} is {how}, and is uploaded again"));
+            Finding::Unknown(again) => {
+                own.failed.insert(log, again);
                 own.repairing.insert(log);
             }
-            // The scrub reports what cannot be repaired.
-            Finding::Lost { .. } | Finding::Intact(_) => _ = own.found.insert(log, chunk.next),
+            Finding::Lost(damage) => {
+                let remedy = if replicas.metadata.feature_level() < FeatureLevel::STORE_REPAIR {
+                    "so its segments stay: put it back, or run `sordini cluster features --upgrade`"
+                } else if self.uploads.repair(replicas, log, &chunk) {
+                    "and is uploaded again"
+                } else {
+                    "and this replica cannot upload it again, so its segments stay: put it back, \
+                     or give it up with `sordini store skip --force`"
+                };
+                own.warning
+                    .report(cx.turn, &format!("{} is {damage}, {remedy}", check.object.key()));
+                own.repairing.insert(log);
+            }
+            Finding::Intact(_) => {
+                if check.is_whole() {
+                    own.reported.remove(&(log, chunk.name));
+                }
+                own.found.insert(log, (chunk.next, cx.now()));
+            }
         }
         replicas.tiered_changes.insert(log);
         // One that no longer wants a read must not strand the others.
         let count = if own.reading.is_empty() { usize::MAX } else { 1 };
         replicas.tiered_changes.extend(std::iter::from_fn(|| own.waiting.pop_first()).take(count));
     }
+}
+
+/// Whether a chunk is listed, and ends after its log's local start.
+fn is_local(replicas: &Replicas, (log, name): (LogId, ChunkName)) -> bool {
+    replicas.partitions.get(&log).is_some_and(|partition| {
+        let chunk = replicas.metadata.manifest(partition.place()).and_then(|m| m.object(name));
+        chunk.is_some_and(|chunk| chunk.next > partition.start())
+    })
 }
 
 /// The gaps that end after a log's local start.
@@ -162,6 +194,20 @@ fn last_segment_end(replicas: &Replicas, log: LogId, limit: Offset) -> Option<Of
 }
 
 impl Rechecks {
+    /// The base offset of a log's first reported chunk that still has local records.
+    fn first_reported(&self, replicas: &Replicas, log: LogId) -> Option<Offset> {
+        let own = self.reported.range((log, ChunkName::default())..).take_while(|id| id.0 == log);
+        own.copied().find(|id| is_local(replicas, *id)).map(|(_, name)| name.base)
+    }
+
+    /// Forgets a log's reports that no longer matter.
+    pub fn prune(&mut self, replicas: &Replicas, log: LogId) {
+        let own = self.reported.range((log, ChunkName::default())..).take_while(|id| id.0 == log);
+        for id in Vec::from_iter(own.copied().filter(|id| !is_local(replicas, *id))) {
+            self.reported.remove(&id);
+        }
+    }
+
     fn read(&mut self, replicas: &mut Replicas, log: LogId, check: Check) {
         replicas.store_tasks.submit(check.request(), Purpose::Recheck(log));
         self.reading.insert(log, check);

@@ -3,8 +3,13 @@
 //! It keeps no durable list of its own, because a put can land at any later time. It lists a
 //! partition's objects after a deletion, and all objects after its election and periodically. The
 //! metadata list the released chunks of earlier claims. A request that fails holds up no other.
+//!
+//! Garbage goes in groups. The successors of a group are read first, and each object is judged once
+//! more when its deletion is sent.
 
 use super::batch::{BATCH_MAX, Batch};
+use super::scrub::{Check, Finding};
+use super::successors::Verified;
 use super::verdict::{Judge, Verdict};
 use super::{Output, Warning};
 use crate::context::Context;
@@ -15,12 +20,14 @@ use crate::replicas::Replicas;
 use crate::replicas::remote::{CustodyTask, Purpose};
 use crate::seam::Fact;
 use crate::seam::store::{StoreOk, StoreRequest, StoreResult};
-use sordini_btree::BTreeSet;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::Mono;
 use sordini_marks::Mark;
 
 /// Task intervals between two listings of all chunks: an hour by default.
 const FULL_INTERVALS: u64 = 120;
+/// The most objects in a group: the parts of two full merges.
+const GROUP_MAX: usize = 128;
 /// The prefixes that have all objects.
 const ALL: [&str; 2] = [CHUNK_PREFIX, CUT_PREFIX];
 
@@ -29,7 +36,7 @@ const ALL: [&str; 2] = [CHUNK_PREFIX, CUT_PREFIX];
 pub(super) struct Sweeper {
     /// The prefixes of the next round.
     dirty: BTreeSet<String>,
-    /// The prefixes with chunks that only cuts still need.
+    /// The prefixes with chunks that cuts need, or whose successors are lost.
     held: BTreeSet<String>,
     /// The rest of this round, last first.
     round: Vec<Listing>,
@@ -39,7 +46,9 @@ pub(super) struct Sweeper {
     failed: Vec<Listing>,
     listing: Option<Listing>,
     garbage: Vec<String>,
-    deletions: Batch,
+    group: Group,
+    /// The reads or deletions of the group.
+    batch: Batch,
     /// The deleted chunks that the metadata still remember.
     deleted: Vec<ChunkId>,
     /// The objects that are left over below each of [`ALL`], and their last sum that was logged.
@@ -47,6 +56,16 @@ pub(super) struct Sweeper {
     due: Mono,
     full_due: Mono,
     warning: Warning,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Group {
+    keys: Vec<String>,
+    /// The checks without a result. The first ones may be in flight.
+    checks: Vec<Check>,
+    verified: Verified,
+    /// When their results become too old.
+    expires: Option<Mono>,
 }
 
 #[derive(Clone, Debug)]
@@ -78,7 +97,7 @@ impl Sweeper {
     }
 
     pub fn deadline(&self) -> Option<Mono> {
-        let is_idle = self.listing.is_none() && self.deletions.is_idle();
+        let is_idle = self.listing.is_none() && self.batch.is_idle();
         is_idle.then_some(if self.is_in_round() { Mono(0) } else { self.due })
     }
 
@@ -106,10 +125,18 @@ impl Sweeper {
         if !self.is_in_round() {
             self.begin_round(now, interval_ms);
         }
-        if !self.garbage.is_empty() {
-            let keys = self.garbage.drain(self.garbage.len().saturating_sub(BATCH_MAX)..);
-            let requests = keys.map(|key| StoreRequest::Delete { key });
-            self.deletions.send(&mut replicas.store_tasks, requests, CustodyTask::Delete);
+        if self.group.expires.is_some_and(|at| at <= now) {
+            self.garbage.extend(std::mem::take(&mut self.group).keys);
+        }
+        if self.group.keys.is_empty() {
+            self.group =
+                self.next_group(&replicas.metadata, judge, cx.local.limits.chunk_bytes_max);
+        }
+        if !self.group.checks.is_empty() {
+            let requests = self.group.checks.iter().take(BATCH_MAX).map(Check::request);
+            self.batch.send(&mut replicas.store_tasks, requests, CustodyTask::Verify);
+        } else if !self.group.keys.is_empty() {
+            self.delete(replicas, judge);
         } else if let Some(listing) = self.round.pop() {
             let (prefix, after) = (listing.prefix.clone(), listing.after.clone());
             replicas.store_tasks.submit(StoreRequest::List { prefix, after }, Purpose::Sweep);
@@ -158,6 +185,26 @@ impl Sweeper {
         }
     }
 
+    /// A successor was read. Returns the checks that the scrub must follow up.
+    pub fn on_verified(
+        &mut self,
+        cx: &Context<'_, '_>,
+        index: usize,
+        result: StoreResult,
+    ) -> Vec<Check> {
+        let (results, mut failed) = (self.batch.complete(index, result), Vec::new());
+        let Group { checks, verified, expires, .. } = &mut self.group;
+        for (check, (_, result)) in checks.drain(..results.len()).zip(results) {
+            if let Finding::Suspect(again) | Finding::Unknown(again) =
+                verified.take(&check, &result)
+            {
+                failed.push(again);
+            }
+        }
+        *expires = Some(cx.now().after_ms(cx.local.limits.store_timeout_ms));
+        failed
+    }
+
     pub fn on_deleted(
         &mut self,
         replicas: &mut Replicas,
@@ -165,12 +212,12 @@ impl Sweeper {
         index: usize,
         result: StoreResult,
     ) {
-        for (request, result) in self.deletions.complete(index, result) {
+        for (request, result) in self.batch.complete(index, result) {
             let StoreRequest::Delete { key } = request else { continue };
             let chunk = ChunkName::parse(&key);
             if let Err(error) = result {
                 self.warning.report(cx.turn, &format!("cannot delete expired objects: {error}"));
-                self.dirty.insert(chunk.map_or(CUT_PREFIX.into(), |id| partition_prefix(id.0)));
+                self.dirty.insert(prefix_of(&key));
                 continue;
             }
             replicas.store.marks().mark(Mark::ChunkDeleted);
@@ -178,8 +225,41 @@ impl Sweeper {
         }
     }
 
+    /// Takes as much garbage as about one batch of reads and the memory of a chunk can clear.
+    fn next_group(&mut self, metadata: &Metadata, judge: Judge<'_>, bytes_max: u64) -> Group {
+        let (mut keys, mut bytes) = (Vec::<String>::new(), 0);
+        let mut checks = BTreeMap::<(String, bool), Check>::new();
+        let id = |check: &Check| (check.object.key(), check.is_whole());
+        while let Some(key) = self.garbage.last().filter(|_| keys.len() < GROUP_MAX) {
+            let mut more = judge.successors(metadata, key).checks;
+            more.retain(|check| !checks.contains_key(&id(check)));
+            bytes += more.iter().filter(|c| c.is_whole()).map(|c| c.object.size()).sum::<u64>();
+            let is_full = checks.len() + more.len() > BATCH_MAX || bytes > bytes_max;
+            if is_full && !more.is_empty() && !keys.is_empty() {
+                break;
+            }
+            checks.extend(more.into_iter().map(|check| (id(&check), check)));
+            keys.extend(self.garbage.pop());
+        }
+        Group { keys, checks: checks.into_values().collect(), ..Group::default() }
+    }
+
+    /// Sends the group's next deletions. An object that is not cleared waits for the next round.
+    fn delete(&mut self, replicas: &mut Replicas, judge: Judge<'_>) {
+        let Group { keys, verified, .. } = &mut self.group;
+        for key in keys.drain(..keys.len().min(BATCH_MAX)) {
+            let request = match judge.verdict(&replicas.metadata, &key) {
+                Verdict::Garbage(successors) => verified.deletion(&key, &successors),
+                _ => None,
+            };
+            self.dirty.extend(request.is_none().then(|| prefix_of(&key)));
+            self.batch.send(&mut replicas.store_tasks, request, CustodyTask::Delete);
+        }
+    }
+
     fn is_in_round(&self) -> bool {
-        !self.round.is_empty() || !self.garbage.is_empty() || self.dropped.is_some()
+        let has_garbage = !self.garbage.is_empty() || !self.group.keys.is_empty();
+        !self.round.is_empty() || has_garbage || self.dropped.is_some()
     }
 
     fn begin_round(&mut self, now: Mono, interval_ms: u64) {
@@ -207,9 +287,14 @@ impl Sweeper {
                 Verdict::Keep => {}
                 Verdict::Hold(place) => _ = self.held.insert(partition_prefix(place)),
                 Verdict::LeftOver => left_over += 1,
-                Verdict::Delete => self.garbage.push(key),
+                Verdict::Garbage(_) => self.garbage.push(key),
             }
         }
         left_over
     }
+}
+
+/// The prefix whose listing finds an object again.
+fn prefix_of(key: &str) -> String {
+    ChunkName::parse(key).map_or(CUT_PREFIX.into(), |(place, _)| partition_prefix(place))
 }

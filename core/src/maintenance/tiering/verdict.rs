@@ -2,6 +2,8 @@
 //! uploaded it and no longer needs it, or a committed record has released it.
 
 use super::cuts::{Cuts, Schedule};
+use super::scrub::Losses;
+use super::successors::Successors;
 use crate::context::Local;
 use crate::metadata::remote::{ChunkId, ChunkName, CutId, Fate};
 use crate::metadata::{FeatureLevel, Metadata, PartitionId};
@@ -11,14 +13,15 @@ use sordini_log::LogId;
 use sordini_mutant::mutant;
 
 /// What becomes of a listed object.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(super) enum Verdict {
     Keep,
-    /// Only a cut may still need this chunk of a manifest.
+    /// A cut may still need this chunk of a manifest, or its successor is lost.
     Hold(PartitionId),
     /// Nothing needs it, but it may have the only copy of records. An operator decides.
     LeftOver,
-    Delete,
+    /// It is deleted once these are found intact.
+    Garbage(Successors),
 }
 
 /// The chunks of earlier claims that this process has seen in manifests at feature level 3, where
@@ -46,6 +49,7 @@ pub(super) struct Judge<'a> {
     inherited: &'a Inherited,
     /// Whether the cluster takes recovery points.
     takes_cuts: bool,
+    chunk_bytes_max: u64,
 }
 
 impl<'a> Judge<'a> {
@@ -60,7 +64,8 @@ impl<'a> Judge<'a> {
         let takes_cuts = local.config.remote.cuts_kept > 0;
         let schedule = cuts.schedule(replicas)?;
         let is_final = replicas.partition(LogId::METADATA).is_established();
-        is_final.then_some(Judge { schedule, inherited, takes_cuts })
+        let chunk_bytes_max = local.limits.chunk_bytes_max;
+        is_final.then_some(Judge { schedule, inherited, takes_cuts, chunk_bytes_max })
     }
 
     /// Whether the only recovery points may be those of a predecessor.
@@ -73,6 +78,14 @@ impl<'a> Judge<'a> {
     pub fn is_named(self, metadata: &Metadata, key: &str) -> bool {
         let id = ChunkName::parse(key).or_else(|| ChunkName::parse_tail(key));
         id.is_some_and(|(place, name)| self.schedule.names(metadata, place, name))
+    }
+
+    pub fn losses(self) -> &'a Losses {
+        &self.schedule.scrub.losses
+    }
+
+    pub fn successors(self, metadata: &Metadata, key: &str) -> Successors {
+        Successors::of(metadata, key, self.chunk_bytes_max)
     }
 
     pub fn verdict(self, metadata: &Metadata, key: &str) -> Verdict {
@@ -96,7 +109,7 @@ impl<'a> Judge<'a> {
         };
         match is_garbage {
             _ if claim < owner.number => Verdict::LeftOver,
-            true => Verdict::Delete,
+            true => self.of_unnamed(metadata, key, Verdict::Keep),
             false => Verdict::Keep,
         }
     }
@@ -115,7 +128,15 @@ impl<'a> Judge<'a> {
         let is_named = || mutant!(O07, self.schedule.names(metadata, place, name), false);
         match self.awaits_first_cut(metadata) || is_named() {
             true => Verdict::Hold(place),
-            false => Verdict::Delete,
+            false => self.of_unnamed(metadata, &name.key(place), Verdict::Hold(place)),
+        }
+    }
+
+    fn of_unnamed(self, metadata: &Metadata, key: &str, held: Verdict) -> Verdict {
+        match self.successors(metadata, key) {
+            all if all.checks.iter().any(|check| self.losses().has(check.object)) => held,
+            all if all.overlaps_gap => Verdict::LeftOver,
+            all => Verdict::Garbage(all),
         }
     }
 }

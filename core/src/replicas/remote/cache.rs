@@ -37,8 +37,8 @@ const SUSPECT_MS: u64 = 120_000;
 /// A footer or a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Part {
-    pub(super) log: LogId,
-    pub(super) chunk: ChunkName,
+    pub log: LogId,
+    pub chunk: ChunkName,
     /// The offset after the run; none for the footer.
     pub(super) next: Option<Offset>,
 }

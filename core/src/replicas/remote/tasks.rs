@@ -35,6 +35,8 @@ pub(crate) enum Purpose {
     Merge(LogId),
     /// A read-only copy looks for the chunks that have replaced its own.
     Follow,
+    /// The search for the records of a lost chunk in other objects.
+    Salvage,
     /// The taking of cuts.
     Cut(CutTask),
 }
@@ -44,6 +46,8 @@ pub(crate) enum Purpose {
 pub(crate) enum CustodyTask {
     /// The sweeper deletes an object.
     Delete(usize),
+    /// It first reads an object that has the same records.
+    Verify(usize),
     /// This node reads or writes its probe, or verifies a copy of the store.
     OwnProbe,
     /// It reads the probe of this node.

@@ -1,14 +1,18 @@
 //! `sordini store clean`: deletes the objects that are left over, and only those of its plan.
+//!
+//! The plan first reads their successors. The command refuses while a chunk is lost, and a new
+//! controller would not know of any loss yet.
 
 use super::job::Next;
 use super::owner::list;
 use crate::base::store_status::StoreReply;
 use crate::maintenance::tiering::batch::BATCH_MAX;
+use crate::maintenance::tiering::scrub::{Check, Damage, Finding, Object, Part};
 use crate::maintenance::tiering::verdict::{Judge, Verdict};
 use crate::metadata::Metadata;
 use crate::metadata::remote::{CHUNK_PREFIX, CUT_PREFIX, POINT_PREFIX};
 use crate::metadata::remote::{ChunkId, ChunkName, CustodyChange};
-use crate::seam::store::StoreRequest;
+use crate::seam::store::{StoreRequest, StoreResult};
 use sordini_btree::BTreeMap;
 
 /// The most objects in one plan.
@@ -23,6 +27,12 @@ pub(super) struct Clean {
     more: u64,
     /// The chunks among the keys that the metadata remember.
     spared: Vec<ChunkId>,
+    /// The checks of successors that have no final result, by key.
+    checks: BTreeMap<String, Check>,
+    /// Those that have failed, until the scrub takes them.
+    pub losses: Vec<(Check, Damage)>,
+    /// Whether the cluster's newest recovery point is among them.
+    lacks_point: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -36,14 +46,36 @@ enum Stage {
 
 impl Clean {
     pub fn on_key(&mut self, metadata: &Metadata, judge: Option<Judge<'_>>, key: String) {
-        let Some(judge) = judge.filter(|j| j.verdict(metadata, &key) == Verdict::LeftOver) else {
+        let Some(judge) = judge.filter(|j| matches!(j.verdict(metadata, &key), Verdict::LeftOver))
+        else {
             return;
         };
         if self.keys.len() >= KEYS_MAX || judge.is_named(metadata, &key) {
             return self.more += 1;
         }
-        self.spared.extend(ChunkName::parse(&key).filter(|id| metadata.is_spared(id.0, id.1)));
+        self.spared.extend(ChunkName::parse(&key).filter(|id| metadata.fate(id.0, id.1).is_some()));
+        for Check { object, .. } in judge.successors(metadata, &key).checks {
+            if judge.losses().has(object) {
+                self.lacks_point |= matches!(object, Object::Point(_));
+            } else {
+                self.checks.insert(object.key(), Check::new(object, Part::Summary));
+            }
+        }
         self.keys.push(key);
+    }
+
+    /// A successor was read.
+    pub fn on_read(&mut self, metadata: &Metadata, key: String, result: &StoreResult) {
+        let Some(check) = self.checks.remove(&key) else { return };
+        match check.judge(result) {
+            Finding::Intact(_) => {}
+            Finding::Suspect(again) | Finding::Unknown(again) => _ = self.checks.insert(key, again),
+            Finding::Lost(damage) => {
+                let newest = metadata.kept_cuts().cuts.last().copied().map(Object::Point);
+                self.lacks_point |= newest == Some(check.object);
+                self.losses.push((check, damage));
+            }
+        }
     }
 
     pub fn next(&mut self, metadata: &Metadata, job: u64) -> Next {
@@ -52,12 +84,25 @@ impl Clean {
                 self.stage = Stage::Listing;
                 Next::Send(vec![list(CUT_PREFIX, None), list(CHUNK_PREFIX, None)])
             }
+            Stage::Listing if !self.checks.is_empty() => {
+                Next::Send(self.checks.values().map(Check::request).collect())
+            }
             Stage::Listing => {
+                // Until it is replaced, only these objects may allow a restore.
+                if self.lacks_point {
+                    self.more += std::mem::take(&mut self.keys).len() as u64;
+                    self.spared.clear();
+                }
                 self.stage = Stage::Planned;
                 Next::Plan(self.plan(metadata, job))
             }
             Stage::Planned => {
                 self.stage = Stage::Deleting;
+                // A skip may have listed some again since the plan.
+                let is_listed = |(place, name): ChunkId| {
+                    metadata.manifest(place).and_then(|m| m.object(name)).is_some()
+                };
+                self.keys.retain(|key| !ChunkName::parse(key).is_some_and(is_listed));
                 // Recovery points sort before the objects that they name.
                 self.keys.sort_unstable();
                 Next::Send(self.keys.drain(..).map(|key| StoreRequest::Delete { key }).collect())

@@ -8,10 +8,12 @@ use crate::base::Need;
 use crate::base::store_status::{StoreCommand, StoreReply, StoreState};
 use crate::context::Context;
 use crate::maintenance::tiering::Output;
+use crate::maintenance::tiering::salvage::{Remains, patch};
+use crate::maintenance::tiering::scrub::{Check, Damage};
 use crate::maintenance::tiering::verdict::Judge;
 use crate::metadata::draft::Admin;
-use crate::metadata::remote::{Change, Update};
-use crate::metadata::{FeatureLevel, MetadataRecord};
+use crate::metadata::remote::{Change, Chunk, CustodyChange, Update};
+use crate::metadata::{FeatureLevel, MetadataRecord, PartitionId};
 use crate::peers::frame::StoreView;
 use crate::replicas::Replicas;
 use crate::seam::Fact;
@@ -116,6 +118,14 @@ impl Custody {
         has_ended
     }
 
+    /// The losses that a cleanup has found since the last call.
+    pub(in crate::maintenance::tiering) fn take_losses(&mut self) -> Vec<(Check, Damage)> {
+        match self.job.as_mut().map(|job| &mut job.task) {
+            Some(Task::Clean(task)) => std::mem::take(&mut task.losses),
+            _ => Vec::new(),
+        }
+    }
+
     /// A cluster without chunks needs no command for a new, empty URL, since it can lose nothing.
     /// At the URL of its claim, an empty store may be a directory that is not mounted.
     pub(super) fn move_if_trivial(&mut self, replicas: &Replicas, cx: &mut Context<'_, '_>) {
@@ -180,11 +190,13 @@ impl Custody {
     }
 }
 
-/// Describes the chunk that has an offset. If `key` is that chunk's, proposes a gap in its place.
+/// Describes the chunk that has an offset. If `key` is that chunk's, proposes its remnants and
+/// gaps in its place.
 pub(crate) fn skip(
     admin: &mut Admin<'_>,
     (topic, index, offset): (&str, i32, u64),
     key: Option<&str>,
+    remains: &Remains,
 ) -> Result<StoreReply, String> {
     let metadata = admin.metadata();
     metadata.require_level(FeatureLevel::STORE_REPAIR, "skipping a chunk")?;
@@ -197,16 +209,47 @@ pub(crate) fn skip(
         format!("the store has the offsets from {start} to before {end}, and not {offset}")
     })?;
     let (found, range) = (chunk.name.key(place), describe(metadata, place, &[chunk]));
-    let (epoch, seen) = (manifest.epoch, metadata.end());
+    let remnants = match remains {
+        Remains::Remnants(remnants) => remnants,
+        Remains::Rebuilt => return Err("the chunk has just been rebuilt from older objects".into()),
+        Remains::Unknown => {
+            let why = "the controller is looking for these records in other objects".into();
+            return Ok(StoreReply::Waiting { why });
+        }
+    };
     match key {
         Some(key) if key != found => return Err("the chunk has been replaced meanwhile".into()),
         None if chunk.is_gap() => return Err(format!("offset {offset} is already skipped")),
         Some(_) if !chunk.is_gap() => {
-            let change = Change::Replace { chunk: chunk.gap() };
-            let update = Box::new(Update { place, epoch, seen, change });
-            admin.draft.put(MetadataRecord::ManifestUpdated { update });
+            let (epoch, pieces) = (manifest.epoch, patch(manifest, chunk, remnants));
+            replace(admin, place, epoch, pieces)?;
         }
         _ => {}
     }
     Ok(StoreReply::Chunk { key: found, range })
+}
+
+/// Proposes consecutive pieces in place of one chunk.
+fn replace(
+    admin: &mut Admin<'_>,
+    place: PartitionId,
+    epoch: u32,
+    pieces: Vec<Chunk>,
+) -> Result<(), String> {
+    if !admin.draft.has_room(pieces.len() + 1, size_of_val(&pieces[..]) * 2) {
+        return Err("the metadata log has no room for this change; run the command again".into());
+    }
+    // A remnant of an earlier claim may have been released, which would have it deleted.
+    let chunks = pieces.iter().filter(|c| !c.is_gap()).map(|c| (place, c.name)).collect();
+    let forget = CustodyChange::Deleted { chunks };
+    if admin.metadata().accepts_custody(&forget) {
+        admin.draft.put(forget.into());
+    }
+    // A replacement must end where a chunk ends, so the last comes first.
+    for chunk in pieces.into_iter().rev() {
+        let (seen, change) = (admin.metadata().end(), Change::Replace { chunk });
+        let update = Box::new(Update { place, epoch, seen, change });
+        admin.draft.put(MetadataRecord::ManifestUpdated { update });
+    }
+    Ok(())
 }

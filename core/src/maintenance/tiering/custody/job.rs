@@ -134,6 +134,15 @@ impl Job {
     ) {
         let (mut failure, mut has_succeeded) = (None, false);
         for (request, result) in self.batch.complete(index, result) {
+            // Any other error may be an outage, which says nothing of the object.
+            if let (Task::Clean(task), StoreRequest::Get { key, .. }) = (&mut self.task, &request)
+                && !result.as_ref().is_err_and(|error| error.kind != StoreErrorKind::NotFound)
+            {
+                has_succeeded = true;
+                task.on_read(metadata, key.clone(), &result);
+                self.progress.0 += 1;
+                continue;
+            }
             let found = match result {
                 Ok(found) => Some(found),
                 Err(error) => match (error.kind, &request) {

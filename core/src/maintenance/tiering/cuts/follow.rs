@@ -78,6 +78,11 @@ impl Follower {
         }
     }
 
+    /// Adds a replacement that no recovery point has to name, since its contents were compared.
+    pub fn adopt(&mut self, place: PartitionId, chunk: Chunk) {
+        self.replacements.entry(place).or_default().push(chunk);
+    }
+
     /// The next replacement for a manifest that this node has claimed.
     pub fn next_change(&mut self, place: PartitionId, manifest: &Manifest) -> Option<Change> {
         let chunks = self.replacements.get_mut(&place)?;
@@ -98,7 +103,7 @@ impl Follower {
         } else if read != header.index {
             return;
         }
-        (self.followed, self.replacements) = (Some(header.id), BTreeMap::new());
+        self.followed = Some(header.id);
         for (place, entry) in &loading.index {
             let Some(own) = replicas.metadata.manifest(*place) else { continue };
             let chunks = replacements(own, &entry.manifest);
@@ -106,7 +111,7 @@ impl Follower {
                 && !chunks.is_empty()
             {
                 replicas.tiered_changes.insert(partition.log);
-                self.replacements.insert(*place, chunks);
+                self.replacements.entry(*place).or_default().extend(chunks);
             }
         }
     }

@@ -29,6 +29,8 @@ pub(super) use attempt::name_of;
 pub(super) use follow::Follower;
 pub(super) use schedule::Schedule;
 
+use super::salvage::Salvage;
+use super::scrub::{Check, Damage, Scrub};
 use super::{Output, Uploads};
 use crate::base::store_status::{Finding, FindingKind};
 use crate::context::Context;
@@ -99,8 +101,10 @@ impl Cuts {
     }
 
     /// On the controller: the lost chunks, and the partitions that the newest cut lacks.
-    pub(super) fn findings(&self, replicas: &Replicas) -> Vec<Finding> {
-        self.schedule(replicas).map(|own| own.findings(&replicas.metadata)).unwrap_or_default()
+    pub(super) fn findings(&self, replicas: &Replicas, salvage: &Salvage) -> Vec<Finding> {
+        self.schedule(replicas)
+            .map(|own| own.findings(&replicas.metadata, salvage))
+            .unwrap_or_default()
     }
 
     pub(super) fn deadline(&self) -> Option<Mono> {
@@ -111,6 +115,23 @@ impl Cuts {
     /// The controller's state, while its epoch lasts.
     pub(super) fn schedule(&self, replicas: &Replicas) -> Option<&Schedule> {
         self.schedule.as_deref().filter(|own| Some(own.epoch) == controller_epoch(replicas))
+    }
+
+    pub(super) fn scrub_mut(&mut self) -> Option<&mut Scrub> {
+        self.schedule.as_mut().map(|own| &mut own.scrub)
+    }
+
+    /// Takes the losses that an operator's job has confirmed.
+    pub(super) fn add_losses(
+        &mut self,
+        replicas: &Replicas,
+        cx: &mut Context<'_, '_>,
+        losses: Vec<(Check, Damage)>,
+    ) {
+        let Some(schedule) = &mut self.schedule else { return };
+        for (check, damage) in losses {
+            schedule.add_loss(&replicas.metadata, cx, check, damage);
+        }
     }
 
     /// On the controller: for how long changes may be missing from the newest cut, ms.

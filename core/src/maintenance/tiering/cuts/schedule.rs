@@ -9,7 +9,8 @@ use super::lacking::Base;
 use super::{Index, finding};
 use crate::base::store_status::{Finding, FindingKind};
 use crate::context::Context;
-use crate::maintenance::tiering::scrub::{Object, Scrub, View};
+use crate::maintenance::tiering::salvage::Salvage;
+use crate::maintenance::tiering::scrub::{Check, Damage, Object, Scrub, View};
 use crate::maintenance::tiering::{Output, PROPOSE_AGAIN_MS, Warning};
 use crate::metadata::remote::{Chunk, ChunkName, CutHeader, CutId, Heartbeat, KeptCuts, Owner};
 use crate::metadata::{Metadata, MetadataRecord, PartitionId};
@@ -40,7 +41,7 @@ pub(crate) struct Schedule {
     due: Mono,
     heartbeat_due: Mono,
     catalog: Catalog,
-    scrub: Scrub,
+    pub scrub: Scrub,
     /// Whether the next attempt waits for the scrub to look for the objects of the newest cut.
     has_survey: bool,
     /// While that has lost an object that the next can replace: the time of an older one, ms.
@@ -110,14 +111,15 @@ impl Schedule {
         (self.count > 0).then(|| age_ms + damage_ms as u64 + now.0.saturating_sub(at.0) / 1_000_000)
     }
 
-    pub(super) fn findings(&self, metadata: &Metadata) -> Vec<Finding> {
+    pub(super) fn findings(&self, metadata: &Metadata, salvage: &Salvage) -> Vec<Finding> {
         let index = self.catalog.newest(metadata);
         let stale =
             index.into_iter().flat_map(|index| index.iter()).filter_map(|(place, entry)| {
                 let (cause, end) = (entry.stale?.cause, entry.position.end);
                 finding(metadata, FindingKind::StalePartition, *place, end..end, cause.to_string())
             });
-        stale.chain(self.scrub.losses.findings(View { metadata, index })).collect()
+        let offsets_left = |id| salvage.offsets_left(metadata, id);
+        stale.chain(self.scrub.losses.findings(View { metadata, index }, &offsets_left)).collect()
     }
 
     pub(super) fn holds_compaction(&self, place: PartitionId) -> bool {
@@ -192,6 +194,21 @@ impl Schedule {
     ) {
         let view = View { metadata, index: self.catalog.newest(metadata) };
         if self.scrub.on_store(view, cx, number, result) {
+            // An object that is back releases those that it has replaced.
+            self.has_released = true;
+            self.assess_losses(metadata);
+        }
+    }
+
+    pub(super) fn add_loss(
+        &mut self,
+        metadata: &Metadata,
+        cx: &mut Context<'_, '_>,
+        check: Check,
+        damage: Damage,
+    ) {
+        let view = View { metadata, index: self.catalog.newest(metadata) };
+        if self.scrub.losses.add(view, cx, check, damage) {
             self.assess_losses(metadata);
         }
     }

@@ -40,6 +40,8 @@ pub(super) struct Merges {
     is_full: bool,
     /// The chunks that could not be read, and when they are forgotten.
     unusable: (BTreeSet<ChunkName>, Mono),
+    /// The chunks with one failed read since then. A second makes them unusable.
+    failed: BTreeSet<ChunkName>,
     warning: Warning,
 }
 
@@ -87,6 +89,7 @@ impl Merges {
         if self.unusable.1 <= cx.now() {
             let until = cx.now().after_ms(RETRY_INTERVALS * cx.local.config.remote.interval_ms);
             self.unusable = (BTreeSet::new(), until);
+            self.failed.clear();
         }
         for _ in 0..PLANS_MAX {
             let runs =
@@ -120,7 +123,9 @@ impl Merges {
         let is_usable = match result {
             _ if !is_listed || !replicas.partitions.leads(log) => return,
             Ok(StoreOk::Bytes(bytes)) => merge.take(&bytes).is_some(),
-            Err(error) if error.kind != StoreErrorKind::NotFound => {
+            Err(error)
+                if error.kind != StoreErrorKind::NotFound && self.failed.insert(chunk.name) =>
+            {
                 return self
                     .warning
                     .report(cx.turn, &format!("cannot merge small chunks: {error}"));

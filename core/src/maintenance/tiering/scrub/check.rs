@@ -8,9 +8,11 @@ use crate::seam::store::{StoreErrorKind, StoreOk, StoreRequest, StoreResult};
 
 /// An object counts as lost once so many reads or listings in a row have missed it.
 const STRIKES_MAX: u8 = 2;
+/// It counts as unreadable once so many reads in a row have ended with another error.
+const ERRORS_MAX: u8 = 3;
 
 /// What a restore or a reader needs from the store.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Object {
     Point(CutHeader),
     Tail(PartitionId, Chunk),
@@ -18,7 +20,7 @@ pub(crate) enum Object {
 }
 
 /// Bytes of an object with their CRC-32.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Span {
     pub at: u64,
     pub len: u64,
@@ -26,7 +28,7 @@ pub(crate) struct Span {
 }
 
 /// What a check reads.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
     /// The footer of a chunk or the header of a point, which has the checksums of the rest.
     Summary,
@@ -39,8 +41,21 @@ pub(crate) enum Part {
 pub(crate) struct Check {
     pub object: Object,
     pub part: Part,
-    /// How often it has failed already.
+    /// How often it has found the object missing or corrupt.
     pub strikes: u8,
+    /// How often it has ended with another error.
+    pub errors: u8,
+}
+
+/// How an object is lost.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub(crate) enum Damage {
+    #[error("missing")]
+    Missing,
+    #[error("corrupt")]
+    Corrupt,
+    #[error("unreadable")]
+    Unreadable,
 }
 
 /// The result of a [`Check`].
@@ -50,11 +65,9 @@ pub(crate) enum Finding {
     Intact(Vec<Span>),
     /// The fault may have been in transit, so this check must follow.
     Suspect(Check),
-    Lost {
-        is_corrupt: bool,
-    },
-    /// The store has failed, which says nothing of the object.
-    Unknown,
+    Lost(Damage),
+    /// The store has failed. This check must follow once it works.
+    Unknown(Check),
 }
 
 impl Object {
@@ -129,7 +142,16 @@ impl Object {
 
 impl Check {
     pub fn new(object: Object, part: Part) -> Check {
-        Check { object, part, strikes: 0 }
+        Check { object, part, strikes: 0, errors: 0 }
+    }
+
+    /// The check that confirms a suspicion.
+    pub fn confirming(object: Object, part: Part) -> Check {
+        Check { strikes: 1, ..Check::new(object, part) }
+    }
+
+    pub fn is_whole(&self) -> bool {
+        matches!(self.part, Part::Whole)
     }
 
     pub fn request(&self) -> StoreRequest {
@@ -142,17 +164,18 @@ impl Check {
     }
 
     pub fn judge(&self, result: &StoreResult) -> Finding {
-        let is_corrupt = match result {
+        let damage = match result {
             Ok(StoreOk::Bytes(bytes)) => match self.verify(bytes) {
                 Some(unread) => return Finding::Intact(unread),
-                None => true,
+                None => Damage::Corrupt,
             },
-            Err(error) if error.kind == StoreErrorKind::NotFound => false,
-            _ => return Finding::Unknown,
+            Err(error) if error.kind == StoreErrorKind::NotFound => Damage::Missing,
+            _ if self.errors + 1 >= ERRORS_MAX => return Finding::Lost(Damage::Unreadable),
+            _ => return Finding::Unknown(Check { errors: self.errors + 1, ..*self }),
         };
         match self.strikes + 1 {
             strikes if strikes < STRIKES_MAX => Finding::Suspect(Check { strikes, ..*self }),
-            _ => Finding::Lost { is_corrupt },
+            _ => Finding::Lost(damage),
         }
     }
 

@@ -1,13 +1,13 @@
 //! The objects that are lost, and what becomes of them.
 
 use super::View;
-use super::check::{Check, Object};
+use super::check::{Check, Damage, Object};
 use crate::base::store_status::{self, FindingKind};
 use crate::context::Context;
 use crate::maintenance::tiering::cuts::{finding, name_of};
 use crate::maintenance::tiering::{Output, Warning};
 use crate::metadata::FeatureLevel;
-use crate::metadata::remote::ChunkName;
+use crate::metadata::remote::{ChunkId, ChunkName};
 use crate::peers::frame::{CutBody, CutMessage};
 use crate::replicas::Replicas;
 use sordini_btree::BTreeMap;
@@ -27,13 +27,30 @@ pub(crate) struct Losses {
 struct Loss {
     /// The check that has failed.
     check: Check,
-    is_corrupt: bool,
+    damage: Damage,
     is_unrepairable: bool,
 }
 
 impl Losses {
     pub fn has(&self, object: Object) -> bool {
         !self.by_key.is_empty() && self.by_key.contains_key(&object.key())
+    }
+
+    pub fn has_key(&self, key: &str) -> bool {
+        self.by_key.contains_key(key)
+    }
+
+    /// The check that has found an object lost. No other can clear the loss.
+    pub(super) fn failed_check(&self, key: &str) -> Option<Check> {
+        self.by_key.get(key).map(|loss| loss.check)
+    }
+
+    /// The chunks that their leaders cannot upload again.
+    pub fn unrepairable(&self) -> impl Iterator<Item = ChunkId> {
+        self.by_key.values().filter_map(|loss| match loss.check.object {
+            Object::Chunk(place, chunk) if loss.is_unrepairable => Some((place, chunk.name)),
+            _ => None,
+        })
     }
 
     pub(super) fn count(&self) -> usize {
@@ -45,7 +62,11 @@ impl Losses {
     }
 
     /// The losses that the next point does not end.
-    pub fn findings(&self, view: View<'_>) -> Vec<store_status::Finding> {
+    pub fn findings(
+        &self,
+        view: View<'_>,
+        offsets_left: &dyn Fn(ChunkId) -> u64,
+    ) -> Vec<store_status::Finding> {
         let needed = self.by_key.values().filter(|loss| loss.check.object.is_needed(view));
         let describe = |loss: &Loss| {
             let (Object::Tail(place, chunk) | Object::Chunk(place, chunk)) = loss.check.object
@@ -53,23 +74,27 @@ impl Losses {
                 return None;
             };
             let (kind, offsets) = (FindingKind::LostChunk, chunk.name.base..chunk.next);
-            finding(view.metadata, kind, place, offsets, loss.cause())
+            let mut cause = loss.cause();
+            if let left @ 1.. = offsets_left((place, chunk.name)) {
+                cause += &format!("; older chunks have {left} of its offsets, which a skip keeps");
+            }
+            finding(view.metadata, kind, place, offsets, cause)
         };
         needed.filter(|loss| !loss.check.object.is_replaceable(view)).filter_map(describe).collect()
     }
 
     /// Returns whether the loss is new.
-    pub(super) fn add(
+    pub fn add(
         &mut self,
         view: View<'_>,
         cx: &mut Context<'_, '_>,
         check: Check,
-        is_corrupt: bool,
+        damage: Damage,
     ) -> bool {
         if self.has(check.object) || !check.object.is_needed(view) {
             return false;
         }
-        let loss = Loss { check, is_corrupt, is_unrepairable: false };
+        let loss = Loss { check, damage, is_unrepairable: false };
         let warning = &mut self.warnings[usize::from(matches!(check.object, Object::Chunk(..)))];
         warning.report(cx.turn, &loss.describe(view));
         self.by_key.insert(check.object.key(), loss);
@@ -128,8 +153,7 @@ impl Losses {
 
 impl Loss {
     fn cause(&self) -> String {
-        let how = if self.is_corrupt { "corrupt" } else { "missing" };
-        format!("{} is {how}", self.check.object.key())
+        format!("{} is {}", self.check.object.key(), self.damage)
     }
 
     fn describe(&self, view: View<'_>) -> String {
@@ -150,8 +174,8 @@ impl Loss {
                 "which can be repaired only after `sordini cluster features --upgrade`"
             }
             _ if self.is_unrepairable => {
-                "which no replica can supply: put the object back, or give them up with `sordini \
-                 store skip`"
+                "which no replica can supply. Unless older objects have them all, put the object \
+                 back, or give the rest up with `sordini store skip`"
             }
             _ => "which are uploaded again if a replica has them",
         };

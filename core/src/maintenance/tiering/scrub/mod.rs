@@ -9,6 +9,7 @@
 //!
 //! A round is a task interval. Both kinds of reads get [`BYTES_PER_S`], and none while clients of
 //! this node read from the store. No listing is believed: a loss is always confirmed by a read.
+//! An object also counts as lost if its reads fail in several rounds in which others succeed.
 
 mod census;
 mod check;
@@ -16,7 +17,7 @@ mod losses;
 mod reader;
 mod rotation;
 
-pub(super) use check::{Check, Finding, Object, Part};
+pub(super) use check::{Check, Damage, Finding, Object, Part};
 pub(super) use losses::Losses;
 
 use super::Output;
@@ -66,6 +67,10 @@ pub(crate) struct Scrub {
     due: Mono,
     /// The checks of suspect points and tails are at its front.
     queue: VecDeque<Check>,
+    /// The checks that have ended with an error, by key. They wait for a sign that the store works.
+    failed: BTreeMap<String, Check>,
+    /// The bytes that this node had read from the store at the last round.
+    bytes_read: u64,
     running: BTreeMap<u64, Task>,
     next_task: u64,
     rotation: Rotation,
@@ -108,6 +113,26 @@ impl Scrub {
     pub fn is_surveying(&self) -> bool {
         let mut checks = self.checks().chain(self.queue.front());
         self.cuts.is_some() || checks.any(is_urgent)
+    }
+
+    /// Follows up a check that has failed elsewhere.
+    pub fn suspect(&mut self, check: Check) {
+        let is_known = self.losses.has(check.object) || self.is_checking(check.object);
+        if check.errors > 0 {
+            self.postpone(check);
+        } else if !is_known && self.queue.len() < SUSPECTS_MAX {
+            self.enqueue(check);
+        }
+    }
+
+    /// A lost object may be back.
+    pub fn recheck(&mut self, key: &str) {
+        self.queue.extend(self.losses.failed_check(key));
+    }
+
+    /// Whether a check of an object is queued or in flight.
+    pub fn is_checking(&self, object: Object) -> bool {
+        self.checks().chain(&self.queue).any(|check| check.object == object)
     }
 
     /// End of a turn. A store that is not known to be ours would seem to lack everything.
@@ -198,6 +223,9 @@ impl Scrub {
                 }
             }
         }
+        if std::mem::replace(&mut self.bytes_read, tasks.counts.bytes_read) < self.bytes_read {
+            self.queue.extend(std::mem::take(&mut self.failed).into_values());
+        }
         if is_idle && let Some(request) = self.reader.request(bytes) {
             self.submit(tasks, request, Task::Slice);
         }
@@ -229,7 +257,7 @@ impl Scrub {
             };
             let is_full = self.queue.len() + self.losses.count() >= SUSPECTS_MAX;
             if !(self.losses.has(object) || is_history && is_full) {
-                self.enqueue(Check { object, part: Part::Summary, strikes: 1 });
+                self.enqueue(Check::confirming(object, Part::Summary));
             }
         }
     }
@@ -241,20 +269,35 @@ impl Scrub {
         check: Check,
         result: &StoreResult,
     ) -> bool {
+        let failed = self.losses.failed_check(&check.object.key());
         match check.judge(result) {
             // Only the check that has failed can clear a loss.
-            Finding::Intact(_) if check.strikes > 0 && self.losses.has(check.object) => {
+            Finding::Intact(_) if failed.is_some_and(|failed| failed.part == check.part) => {
                 self.losses.remove(check.object);
+                // Objects are mostly put back together, and each loss holds up deletions.
+                self.queue.extend(self.losses.recheck());
                 return true;
             }
             Finding::Intact(unread) => self.reader.offer(check.object, unread),
             _ if mutant!(O20, false, true) => {}
             Finding::Suspect(again) => self.enqueue(again),
-            Finding::Lost { is_corrupt } => return self.losses.add(view, cx, check, is_corrupt),
-            // Otherwise an outage would cost a timeout for every suspect.
-            Finding::Unknown => self.queue.clear(),
+            Finding::Lost(damage) => return self.losses.add(view, cx, check, damage),
+            Finding::Unknown(again) => {
+                // Otherwise an outage would cost a timeout for every suspect.
+                if check.errors == 0 {
+                    self.queue.retain(|other| other.errors > 0);
+                }
+                self.postpone(again);
+            }
         }
         false
+    }
+
+    fn postpone(&mut self, check: Check) {
+        if self.failed.len() < CHECKS_MAX && !self.losses.has(check.object) {
+            let known = self.failed.entry(check.object.key()).or_insert(check);
+            known.errors = known.errors.max(check.errors);
+        }
     }
 
     fn enqueue(&mut self, check: Check) {

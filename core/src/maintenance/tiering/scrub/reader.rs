@@ -81,7 +81,7 @@ impl Reader {
         let span = *reading.spans.last()?;
         if reading.read.0 == span.len {
             if reading.read.1 != span.crc {
-                return Some(Check { object: reading.object, part: Part::Span(span), strikes: 1 });
+                return Some(Check::confirming(reading.object, Part::Span(span)));
             }
             reading.spans.pop();
             reading.read = (0, 0);

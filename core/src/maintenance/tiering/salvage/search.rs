@@ -1,0 +1,149 @@
+//! Lists and reads the objects that may have the offsets of a lost chunk.
+
+use crate::chunk::{Footer, Unlisted};
+use crate::metadata::PartitionId;
+use crate::metadata::remote::{CUT_PREFIX, Chunk, ChunkName, Manifest, partition_prefix};
+use crate::seam::store::{StoreOk, StoreRequest, StoreResult};
+use bytes::BytesMut;
+
+/// A key does not tell where its object ends, so this many before the lost chunk are read.
+const EARLIER_MAX: usize = 4;
+/// The most objects that are read below one prefix.
+const CANDIDATES_MAX: usize = 256;
+/// No merged chunk or tail is larger. A search also keeps no more than twice this.
+const OBJECT_BYTES_MAX: usize = 65 << 20;
+/// The size of an object is unknown, so its reads grow from the first to the second.
+const SLICE_BYTES: (usize, usize) = (16 << 10, 4 << 20);
+
+/// One search, with one request at a time.
+#[derive(Clone, Debug)]
+pub(super) struct Search {
+    pub place: PartitionId,
+    pub lost: Chunk,
+    /// The intact objects that overlap it.
+    pub chunks: Vec<Unlisted>,
+    pub tails: Vec<Unlisted>,
+    /// Tails come second, and only if they are wanted.
+    is_at_tails: bool,
+    wants_tails: bool,
+    /// In the order of their keys. The last is being read.
+    candidates: Vec<ChunkName>,
+    step: Step,
+}
+
+#[derive(Clone, Debug)]
+enum Step {
+    List(Option<String>),
+    Read(BytesMut),
+    /// No checksum covers an unlisted footer, so two reads must agree.
+    Confirm(Box<Unlisted>),
+    Done,
+}
+
+/// A listing has failed, so nothing is known.
+pub(super) struct Inconclusive;
+
+impl Search {
+    pub fn new(place: PartitionId, manifest: &Manifest, lost: Chunk, wants_tails: bool) -> Search {
+        let mut bytes = 0;
+        let mut earlier =
+            manifest.chunks.iter().rev().skip(manifest.chunks_from(lost.name.base).len());
+        let out_of_reach = earlier.find(|chunk| {
+            bytes += chunk.bytes;
+            bytes > OBJECT_BYTES_MAX as u64
+        });
+        let step = Step::List(out_of_reach.map(|chunk| chunk.name.key(place)));
+        let (chunks, tails, candidates) = Default::default();
+        Search { place, lost, chunks, tails, is_at_tails: false, wants_tails, candidates, step }
+    }
+
+    /// The next request; `None` once the search is complete.
+    pub fn request(&self) -> Option<StoreRequest> {
+        let root = if self.is_at_tails { CUT_PREFIX } else { "" };
+        let (at, len) = match &self.step {
+            Step::List(after) => {
+                let prefix = format!("{root}{}", partition_prefix(self.place));
+                return Some(StoreRequest::List { prefix, after: after.clone() });
+            }
+            Step::Read(read) => (read.len() as u64, slice_bytes(read) as u64),
+            Step::Confirm(found) => (found.chunk.bytes, found.chunk.footer_bytes.into()),
+            Step::Done => return None,
+        };
+        let key = format!("{root}{}", self.candidates.last()?.key(self.place));
+        Some(StoreRequest::Get { key, at, len })
+    }
+
+    /// An object that cannot be read is passed over; the next search tries it again.
+    pub fn on_store(
+        &mut self,
+        manifest: &Manifest,
+        result: StoreResult,
+    ) -> Result<(), Inconclusive> {
+        self.step = match (std::mem::replace(&mut self.step, Step::Done), result) {
+            (Step::List(_), Ok(StoreOk::Keys { keys, has_more })) => {
+                self.on_page(manifest, keys, has_more)
+            }
+            (Step::List(_), _) => return Err(Inconclusive),
+            (Step::Read(read), Ok(StoreOk::Bytes(bytes))) => self.on_slice(read, &bytes),
+            (Step::Confirm(found), Ok(StoreOk::Bytes(bytes))) => {
+                let all = if self.is_at_tails { &mut self.tails } else { &mut self.chunks };
+                all.extend(Footer::verify(&found.chunk, &bytes).map(|_| *found));
+                self.next_candidate()
+            }
+            _ => self.next_candidate(),
+        };
+        Ok(())
+    }
+
+    fn on_page(&mut self, manifest: &Manifest, mut keys: Vec<String>, has_more: bool) -> Step {
+        let parse = if self.is_at_tails { ChunkName::parse_tail } else { ChunkName::parse };
+        for (_, name) in keys.iter().filter_map(|key| parse(key)) {
+            if name.base >= self.lost.next || self.candidates.len() == CANDIDATES_MAX {
+                return self.read();
+            }
+            if manifest.object(name).is_none() {
+                self.candidates.push(name);
+            }
+            if name.base < self.lost.name.base && self.candidates.len() > EARLIER_MAX {
+                self.candidates.remove(0);
+            }
+        }
+        if has_more { Step::List(keys.pop()) } else { self.read() }
+    }
+
+    fn on_slice(&mut self, mut read: BytesMut, bytes: &[u8]) -> Step {
+        let has_more = bytes.len() == slice_bytes(&read);
+        read.extend_from_slice(bytes);
+        if has_more && read.len() < OBJECT_BYTES_MAX {
+            return Step::Read(read);
+        }
+        let name = *self.candidates.last().expect("it is being read");
+        match Unlisted::open(name, &read.freeze()) {
+            Some(found) if found.chunk.next > self.lost.name.base => Step::Confirm(found.into()),
+            _ => self.next_candidate(),
+        }
+    }
+
+    fn next_candidate(&mut self) -> Step {
+        self.candidates.pop();
+        self.read()
+    }
+
+    fn read(&mut self) -> Step {
+        let kept: u64 = self.chunks.iter().chain(&self.tails).map(|one| one.chunk.bytes).sum();
+        if kept > OBJECT_BYTES_MAX as u64 {
+            Step::Done
+        } else if !self.candidates.is_empty() {
+            Step::Read(BytesMut::new())
+        } else if self.wants_tails && !self.is_at_tails {
+            self.is_at_tails = true;
+            Step::List(None)
+        } else {
+            Step::Done
+        }
+    }
+}
+
+fn slice_bytes(read: &[u8]) -> usize {
+    read.len().clamp(SLICE_BYTES.0, SLICE_BYTES.1)
+}
