@@ -6,7 +6,7 @@ use crate::import::batches::{Damage, Origin, Take};
 use crate::import::kafka::KafkaLog;
 use anyhow::{Result, ensure};
 use bytes::{Buf, Bytes};
-use sordini_core::chunk::{Block, Footer};
+use sordini_core::chunk::{Block, Footer, Unlisted};
 use sordini_core::metadata::remote::{Chunk, ChunkName};
 use sordini_wire::batch::Batch;
 use std::sync::atomic::Ordering::Relaxed;
@@ -86,22 +86,12 @@ pub fn last_unlisted_batch(host: &dyn Host, key: &str) -> Result<Option<Batch>> 
     })
 }
 
-/// A chunk that no manifest describes, and its batches; `None` if it is missing or corrupt. The
-/// time of its last append is not stored in it.
-pub fn read_unlisted(
-    host: &dyn Host,
-    key: &str,
-    name: ChunkName,
-) -> Result<Option<(Chunk, Vec<Batch>)>> {
+/// A chunk that no manifest describes; `None` if it is missing or corrupt.
+pub fn read_unlisted(host: &dyn Host, key: &str, name: ChunkName) -> Result<Option<Unlisted>> {
     let found = reread(host, &REREAD_MS, &|| unlisted_footer(host, key))?;
-    let Some((chunk, Footer { blocks, .. })) = found else { return Ok(None) };
-    let Some(last) = blocks.last() else { return Ok(None) };
-    let max_timestamp = blocks.iter().map(|block| block.max_timestamp).fold(i64::MIN, i64::max);
-    let chunk = Chunk { name, next: last.next, max_timestamp, ..chunk };
-    let batches = get(host, key, 0..size(&chunk), &|bytes| verify(&chunk, &bytes))?;
-    let ends_there =
-        |all: &Vec<Batch>| all.last().is_some_and(|b| b.next_offset() == last.next.wire());
-    Ok(batches.filter(ends_there).map(|batches| (chunk, batches)))
+    let Some((chunk, _)) = found else { return Ok(None) };
+    let agrees = |found: &Unlisted| found.chunk.footer_crc == chunk.footer_crc;
+    get(host, key, 0..size(&chunk), &|bytes| Unlisted::open(name, &bytes).filter(agrees))
 }
 
 /// The footer of such a chunk, with the sizes and the checksum that a manifest would have.

@@ -4,6 +4,7 @@
 //! counts only if all its records are there, unless the operator gives the others up.
 
 use super::later::name_of;
+use super::replacements;
 use super::salvage::Layout;
 use crate::bucket::inventory::Inventory;
 use crate::bucket::point::{self, Index, RecoveryPoint};
@@ -103,6 +104,7 @@ impl Search<'_, '_> {
     /// Also returns the topics that are left out. Without `skips_damage` it ends at the first loss.
     fn lay_out(&mut self, point: &RecoveryPoint) -> Result<(Layouts, BTreeSet<TopicId>)> {
         let mut donors: Option<Vec<Index>> = None;
+        let mut searched = BTreeSet::new();
         loop {
             let others = donors.as_deref().unwrap_or_default();
             let lay = |(at, entry): (&PartitionId, _)| {
@@ -114,6 +116,15 @@ impl Search<'_, '_> {
                 continue;
             }
             if self.inventory.look_for(self.host, layouts.values().flat_map(Layout::objects))? {
+                continue;
+            }
+            let damaged =
+                layouts.iter().filter(|(at, one)| one.has_losses() && searched.insert(**at));
+            let damaged = damaged.map(|(at, layout)| (*at, &point.index[at].manifest, layout));
+            let (survey, owner) = (self.inventory.survey, point.header.id.owner);
+            let unlisted = replacements::find(self.host, survey, owner, damaged)?;
+            if !unlisted.is_empty() {
+                donors.get_or_insert_default().extend(unlisted);
                 continue;
             }
             let deleted = self.deleted(&layouts);

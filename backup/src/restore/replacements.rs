@@ -8,16 +8,17 @@ use crate::bucket::survey::{Object, Survey};
 use crate::host::{Host, Total};
 use crate::workers;
 use anyhow::Result;
+use sordini_core::chunk::Unlisted;
+use sordini_core::limits;
 use sordini_core::metadata::PartitionId;
 use sordini_core::metadata::remote::{Chunk, ChunkName, CutEntry, Manifest, Position};
-use sordini_wire::batch::Batch;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// A key does not tell where its object ends, so this many of those before a loss are read.
 const EARLIER_MAX: usize = 4;
 
-/// Those of the claim `owner` that may have lost offsets, as if other points had named them.
+/// Those that may have lost offsets of the claim `owner`, as if other points had named them.
 /// [`Layout`] takes one only if its leader epochs prove that it is of the same log.
 pub fn find<'a>(
     host: &dyn Host,
@@ -27,7 +28,7 @@ pub fn find<'a>(
 ) -> Result<Vec<Index>> {
     let mut jobs = Vec::new();
     for (place, manifest, layout) in layouts {
-        jobs.extend(candidates(survey, owner, place, layout).into_iter().map(|at| (at, manifest)));
+        jobs.extend(candidates(survey, place, layout).into_iter().map(|at| (at, manifest)));
     }
     if jobs.is_empty() {
         return Ok(Vec::new());
@@ -37,8 +38,7 @@ pub fn find<'a>(
         course.done.fetch_add(1, Relaxed);
         // It may be archived. Its records are then reported as lost.
         let found = chunks::read_unlisted(host, &object.key(), object.name).unwrap_or(None);
-        Ok(found
-            .and_then(|(chunk, batches)| Some((object.place, entry(manifest, chunk, &batches)?))))
+        Ok(found.and_then(|found| Some((object.place, entry(manifest, owner, &found)?))))
     })?;
     let mut donors: Vec<Index> = Vec::new();
     for (place, entry) in entries.into_iter().flatten() {
@@ -50,12 +50,7 @@ pub fn find<'a>(
     Ok(donors)
 }
 
-fn candidates(
-    survey: &Survey,
-    owner: u64,
-    place: PartitionId,
-    layout: &Layout,
-) -> BTreeSet<Object> {
+fn candidates(survey: &Survey, place: PartitionId, layout: &Layout) -> BTreeSet<Object> {
     let (losses, mut found) = (layout.losses(), BTreeSet::new());
     if losses.is_empty() {
         return found;
@@ -64,8 +59,7 @@ fn candidates(
     let later =
         survey.objects.range(Object { place, is_tail: false, name: ChunkName::default() }..);
     let chunks = later.take_while(|object| object.place == place && !object.is_tail);
-    let unused: Vec<&Object> =
-        chunks.filter(|object| object.name.owner == owner && !used.contains(object)).collect();
+    let unused: Vec<&Object> = chunks.filter(|object| !used.contains(object)).collect();
     for loss in losses {
         let within = unused.partition_point(|object| object.name.base.0 <= loss.offsets.start);
         let end = unused.partition_point(|object| object.name.base.0 < loss.offsets.end);
@@ -75,13 +69,18 @@ fn candidates(
 }
 
 /// An entry with this chunk alone. It expires with the last one of `own` that it overlaps.
-fn entry(own: &Manifest, chunk: Chunk, batches: &[Batch]) -> Option<CutEntry> {
+fn entry(own: &Manifest, owner: u64, found: &Unlisted) -> Option<CutEntry> {
+    // After a take-over, equal leader epochs no longer prove equal records.
+    let chunk = match found.chunk.name.owner == owner {
+        true => found.chunk,
+        false => found.replacement(own, limits::DEFAULT.chunk_block_bytes)?,
+    };
     let (start, end) = (chunk.name.base, chunk.next);
     let replaced = own.chunks_from(start).iter().take_while(|old| old.name.base < end);
     let chunk = Chunk { appended_ms: replaced.map(|old| old.appended_ms).max()?, ..chunk };
     let mut manifest = Manifest { start, end, chunks: vec![chunk], ..Manifest::default() };
     let mut last = (0, 0);
-    for batch in batches {
+    for batch in found.batches.iter().take_while(|batch| batch.base_offset() < end.wire()) {
         let epoch = u32::try_from(batch.header().partition_leader_epoch()).ok()?;
         let base = u64::try_from(batch.base_offset()).ok()?;
         if epoch < last.0 || base < last.1 {
