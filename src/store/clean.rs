@@ -64,6 +64,10 @@ pub fn run(args: &CleanArgs) -> Result<()> {
         if total == 0 || !args.confirm.to(&format!("delete {objects} for good"))? {
             return Ok(false);
         }
+        // The question may have been open for long.
+        if !args.force {
+            refuse_if_incomplete(&mut session)?;
+        }
         session.run(StoreCommand::Execute { job, local_starts: Vec::new() }).map(|_| true)
     };
     let outcome = execute();

@@ -58,7 +58,16 @@ impl Issues {
 pub fn judge(survey: &StoreSurvey) -> Issues {
     let mut issues = Issues::default();
     nodes(survey, &mut issues);
-    survey.controller().into_iter().for_each(|status| objects(status, &mut issues));
+    // Below feature level 4, the controller may run a release that cannot report.
+    let expects_report = |status: &StoreStatus| status.has_tiered_topics && status.detects_copies;
+    match survey.controller() {
+        Some(status) => objects(status, &mut issues),
+        None if survey.statuses.iter().any(expects_report) => {
+            let what = "no controller has reported on the object store, so chunks may be lost";
+            issues.add(true, Issue::new("store_unknown", what.into()));
+        }
+        None => {}
+    }
     corruption(survey, &mut issues);
     issues
 }
@@ -181,6 +190,15 @@ mod tests {
         assert_eq!(kinds(&survey), ["", "store_unusable"]);
         survey.statuses[0].has_tiered_topics = true;
         assert_eq!(kinds(&survey), ["store_unusable", ""]);
+    }
+
+    #[test]
+    fn tiered_topics_are_not_healthy_without_the_controllers_report() {
+        let mut survey = cluster([Ready; 3]);
+        survey.statuses.remove(0);
+        assert_eq!(kinds(&survey), ["", ""]);
+        survey.statuses[0].has_tiered_topics = true;
+        assert_eq!(kinds(&survey), ["store_unknown", ""]);
     }
 
     #[test]

@@ -19,7 +19,8 @@ Examples:
   sordini store skip events --partition 3 --offset 52000 --yes
 
 `sordini store status` lists the lost chunks. Consumers pass over the skipped offsets as over
-compacted ones, and may see only part of a transaction.";
+compacted ones, and may see only part of a transaction. Records that older chunks still have are
+kept.";
 
 /// `sordini store skip`
 #[derive(Args, Debug)]
@@ -53,10 +54,8 @@ pub fn run(args: &SkipArgs) -> Result<()> {
     let StoreReply::Chunk { key, range } = reply else {
         bail!("expected a chunk from the controller, got {reply:?}");
     };
-    let survey = session.cluster.with_retries(session.timeout, survey::take)?;
-    let mut findings = survey.statuses.iter().flat_map(|status| &status.findings);
-    let is_lost =
-        findings.any(|one| one.kind == FindingKind::LostChunk && one.detail.contains(&key));
+    let loss = find_loss(&mut session, &key)?;
+    let is_lost = loss.is_some();
     let ranges = std::slice::from_ref(&range);
     let starts = session.cluster.with_retries(session.timeout, |c| local_starts(c, ranges))?;
     let is_local = starts.values().any(|start| *start <= range.from);
@@ -69,6 +68,9 @@ pub fn run(args: &SkipArgs) -> Result<()> {
         size(range.bytes),
         time.unwrap_or_default()
     ))?;
+    if let Some(detail) = &loss {
+        session.say(&format!("{}\n", visible(detail)))?;
+    }
     let plan = json!({ "key": key, "topic": topic, "partition": partition, "lost": is_lost,
                        "start_offset": range.from, "end_offset": range.to, "bytes": range.bytes,
                        "max_timestamp": range.max_timestamp });
@@ -87,8 +89,21 @@ pub fn run(args: &SkipArgs) -> Result<()> {
         if !args.confirm.to(&format!("give up the records at {offsets} for good"))? {
             return Ok(false);
         }
+        ensure!(
+            args.force || find_loss(&mut session, &key)?.is_some(),
+            "the chunk is no longer reported as lost, so nothing was changed. Check `sordini store \
+             status`"
+        );
         session.run(command(Some(key.clone()))).map(|_| true)
     };
     let outcome = execute();
     session.finish(plan, outcome, &format!("skipped {what}"))
+}
+
+/// What the controller reports about a lost chunk.
+fn find_loss(session: &mut Session, key: &str) -> Result<Option<String>> {
+    let survey = session.cluster.with_retries(session.timeout, survey::take)?;
+    let mut findings = survey.statuses.into_iter().flat_map(|status| status.findings);
+    let loss = findings.find(|one| one.kind == FindingKind::LostChunk && one.detail.contains(key));
+    Ok(loss.map(|loss| loss.detail))
 }

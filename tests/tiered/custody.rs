@@ -1,5 +1,7 @@
 //! Who may write to a store and delete from it, and `sordini store`.
 
+mod last_copy;
+
 use super::{files, fill, metric, start, url};
 use crate::members::lines;
 use crate::process::until;

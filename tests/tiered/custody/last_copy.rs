@@ -1,0 +1,174 @@
+//! Upkeep keeps the last readable copy of a record, and finds it under any name.
+
+use super::{assert_fails, copy, offload_all, upload_and_keep, upload_singly};
+use super::{files, start, url};
+use crate::members::lines;
+use crate::process::until;
+use crate::secured_cluster::SecuredCluster;
+use crate::shell::{Shell, scratch, sordini, text};
+use crate::tiers::{CONSUME, CREATE, PRODUCE, await_offload, options, records};
+use sordini_client::time::{now_ms, rfc3339};
+use sordini_core::metadata::remote::Heartbeat;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+const NO_POINTS: &str = "--set=remote.log.recovery.points=0";
+const READ_ONLY: &str = "--set=remote.log.storage.read.only=true";
+
+/// Without the temporary files of uploads.
+fn chunks(store: &Path) -> Vec<PathBuf> {
+    let mut all = files(&store.join("topics"));
+    all.retain(|path| !path.to_string_lossy().contains(".sordini-upload#"));
+    all
+}
+
+fn offline(words: &str) -> String {
+    let out = sordini(words.split(' '), "");
+    assert!(out.status.success(), "{words}: {}", text(&out.stderr));
+    text(&[out.stdout, out.stderr].concat())
+}
+
+fn await_point(store: &Path) {
+    let since = now_ms();
+    until("a recovery point", || {
+        let bytes = fs::read(store.join(Heartbeat::KEY)).unwrap_or_default();
+        Heartbeat::decode(&bytes).is_some_and(|beat| beat.cut.owner > 0 && beat.current_ms > since)
+    });
+}
+
+/// A node with the offsets 0 to 3 in a chunk each.
+fn quiet_topic(data: &Path, store: &Path, more: &[&str]) -> Shell {
+    let shell = start(data, &url(store), more);
+    shell.ok(CREATE);
+    upload_singly(&shell, 0..4);
+    shell
+}
+
+/// Adds the offsets 4 to 9, so that one chunk replaces those of 1 to 8.
+fn merge(shell: &Shell, store: &Path) {
+    upload_singly(shell, 4..10);
+    until("the parts are deleted", || chunks(store).len() == 3);
+}
+
+#[test]
+fn a_skip_keeps_what_an_old_copy_of_the_bucket_has() {
+    let dir = scratch();
+    let [data, store, old] = ["data", "store", "old"].map(|name| dir.path().join(name));
+    let shell = quiet_topic(&data, &store, &[NO_POINTS]);
+    copy(&store, &old);
+    merge(&shell, &store);
+    shell.broker.stop();
+    fs::remove_dir_all(&store).and_then(|()| fs::rename(&old, &store)).expect("put back");
+
+    let shell = start(&data, &url(&store), &[NO_POINTS]);
+    until("both losses are reported", || {
+        let status = shell.ok("store status");
+        status.contains("older chunks have 3 of its offsets") && status.contains("offsets 9 to 9")
+    });
+    shell.ok("store skip history --offset 1 --yes");
+    shell.ok("store skip history --offset 9 --yes");
+    shell.fed(PRODUCE, &records(10..11));
+    assert_eq!(shell.ok(CONSUME), lines(0..4) + "10\n");
+    shell.ok("cluster check --wait 60");
+}
+
+#[test]
+fn a_secured_cluster_with_a_node_down_rebuilds_a_merged_chunk_from_its_parts() {
+    let dir = scratch();
+    let [store, old] = ["store", "old"].map(|name| dir.path().join(name));
+    let mut cluster = SecuredCluster::found(|_, _| options(&url(&store)));
+    cluster.ok(1, &format!("{CREATE} --replicas 3"), "");
+    cluster.kill(3);
+    for number in 0..10 {
+        copy(&store.join("topics"), &old);
+        cluster.ok(1, PRODUCE, &records(number..number + 1));
+        await_offload(|words| cluster.ok(1, words, ""));
+    }
+    until("the parts are deleted", || chunks(&store).len() == 3);
+    let merged = chunks(&store).remove(1);
+    // Its footer stays intact.
+    let mut bytes = fs::read(&merged).expect("a chunk");
+    bytes[500] ^= 1;
+    fs::write(&merged, &bytes).expect("written");
+    bytes[500] ^= 1;
+    copy(&old, &store.join("topics"));
+
+    until("it is rebuilt", || fs::read(&merged).is_ok_and(|found| found == bytes));
+    assert_eq!(cluster.ok(1, CONSUME, ""), lines(0..10));
+}
+
+#[test]
+fn a_chunk_that_fails_every_read_is_replaced_or_reported() {
+    let dir = scratch();
+    let store = dir.path().join("store");
+    let shell = start(&dir.path().join("data"), &url(&store), &[NO_POINTS]);
+    upload_and_keep(&shell);
+    // A link to itself cannot be opened, even by root.
+    let spoil = |chunk: &Path| {
+        let link = dir.path().join("link");
+        std::os::unix::fs::symlink(chunk, &link).and_then(|()| fs::rename(link, chunk))
+    };
+    let all = chunks(&store);
+    spoil(&all[all.len() - 1]).expect("replaced");
+    offload_all(&shell);
+    assert_eq!(shell.ok(CONSUME), lines(0..450));
+    spoil(&all[0]).expect("replaced");
+    until("the check fails", || {
+        let said = text(&shell.run("cluster check", "").stdout);
+        said.contains("lacks offsets 0 to") && said.contains("is unreadable")
+    });
+}
+
+#[test]
+fn a_point_is_restored_again_after_a_successor_has_merged_its_chunks() {
+    let dir = scratch();
+    let [data, store, first, second] =
+        ["data", "store", "1", "2"].map(|name| dir.path().join(name));
+    let shell = quiet_topic(&data, &store, &[]);
+    await_point(&store);
+    shell.broker.kill();
+    let then = rfc3339(now_ms());
+    let restore = |to: &Path| format!("restore {} --data {} --force", url(&store), to.display());
+    offline(&restore(&first));
+    let shell = start(&first, &url(&store), &[]);
+    merge(&shell, &store);
+    shell.broker.kill();
+
+    let said = offline(&format!("{} --until {then}", restore(&second)));
+    assert!(!said.contains("LOST"), "{said}");
+    assert_eq!(start(&second, &url(&store), &[]).ok(CONSUME), lines(0..4));
+}
+
+#[test]
+fn a_backup_follows_merges_without_recovery_points() {
+    let dir = scratch();
+    let [data, store, backup] = ["data", "store", "backup"].map(|name| dir.path().join(name));
+    let shell = quiet_topic(&data, &store, &[NO_POINTS]);
+    offline(&format!("backup {} --data {}", backup.display(), data.display()));
+    merge(&shell, &store);
+    assert_eq!(start(&backup, &url(&store), &[READ_ONLY]).ok(CONSUME), lines(0..4));
+}
+
+#[test]
+fn a_cleanup_finds_a_loss_that_the_controller_does_not_know_yet() {
+    let dir = scratch();
+    let [data, store, new] = ["data", "store", "new"].map(|name| dir.path().join(name));
+    let shell = start(&data, &url(&store), &[]);
+    shell.ok(CREATE);
+    shell.ok("topic alter history --unset local.retention.ms");
+    shell.fed(PRODUCE, &records(0..1));
+    await_point(&store);
+    shell.broker.kill();
+    offline(&format!("restore {} --data {} --force", url(&store), new.display()));
+    let shell = start(&new, &url(&store), &[]);
+    shell.fed(PRODUCE, &records(1..2));
+    offload_all(&shell);
+    await_point(&store);
+    shell.broker.stop();
+
+    // No second round of the scrub comes.
+    let shell = start(&new, &url(&store), &["--set=remote.log.manager.task.interval.ms=3600000"]);
+    until("a plan", || shell.ok("store clean --dry-run").contains("their tails"));
+    fs::remove_file(&chunks(&store)[0]).expect("removed");
+    assert_fails(shell.run("store clean --yes", ""), "may have their only copy");
+}
