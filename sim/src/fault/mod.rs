@@ -54,6 +54,7 @@ mod store_foreign;
 mod store_lies;
 mod store_loses;
 mod store_narrow;
+mod store_rollback;
 mod store_wrong;
 mod sync_lies;
 pub mod target;
@@ -225,6 +226,7 @@ pub const FAULTS: &[Row] = &[
     store_lies::ROW,
     store_loses::ROW,
     store_narrow::ROW,
+    store_rollback::ROW,
     store_wrong::ROW,
     sync_lies::ROW,
     timers::ROW,

@@ -16,7 +16,11 @@ pub const ROW: Row = Row {
     name: "store_lies",
     about: "the object store reports false successes, to all nodes",
     parameters: &[
-        ("how", "\"put\"", "put or delete (no effect), list (empty) or create (overwrites)"),
+        (
+            "how",
+            "\"put\"",
+            "put or delete (no effect), list (empty), create (overwrites) or unreadable (put)",
+        ),
         ("what", "\"everything\"", "chunk, tail, point, claim, heartbeat or everything"),
         ("percent", "100", "share of the requests that are affected"),
         ("then", "\"stays\"", "what a put has lost stays so, or is remedied (by `sordini store`)"),
@@ -25,8 +29,13 @@ pub const ROW: Row = Row {
     draw,
 };
 
-const LIES: [(&str, Lie); 4] =
-    [("put", Lie::Put), ("delete", Lie::Delete), ("list", Lie::List), ("create", Lie::Create)];
+const LIES: [(&str, Lie); 5] = [
+    ("put", Lie::Put),
+    ("delete", Lie::Delete),
+    ("list", Lie::List),
+    ("create", Lie::Create),
+    ("unreadable", Lie::Unreadable),
+];
 
 #[derive(Debug)]
 struct StoreLies {

@@ -16,8 +16,8 @@ pub const ROW: Row = Row {
     about: "the object store loses, empties or corrupts objects for good",
     parameters: &[
         ("what", "\"chunk\"", "chunk, tail, point, claim, heartbeat or everything"),
-        ("which", "\"one\"", "one, oldest, newest or all"),
-        ("how", "\"gone\"", "gone, empty or corrupt"),
+        ("which", "\"one\"", "one, oldest, newest, all or merged (one whose parts still exist)"),
+        ("how", "\"gone\"", "gone, empty, corrupt or unreadable (every read fails)"),
         ("then", "\"stays\"", "stays, put_back (at its end) or remedied (by `sordini store`)"),
     ],
     make,

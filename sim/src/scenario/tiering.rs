@@ -18,6 +18,7 @@ pub(super) const DRAWN_HERE: &[&str] = &[
     "store_lies",
     "store_loses",
     "store_narrow",
+    "store_rollback",
     "store_wrong",
     "tiering",
 ];
@@ -85,6 +86,22 @@ pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
     }
     if !shape.is_destructive {
         restore(chance, out, has_points);
+    }
+    last_copies(chance, out, shape);
+}
+
+/// Faults that leave the only readable copy of records on the disks, or under an older name.
+fn last_copies(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    for (kind, times, own) in [
+        ("store_rollback", 1, ""),
+        ("store_loses", 4, "which = \"merged\"\n"),
+        ("store_loses", 1, "how = \"unreadable\"\n"),
+        ("store_lies", 1, "how = \"unreadable\"\nwhat = \"chunk\"\npercent = 50\n"),
+    ] {
+        if chance.odds(1, 6) {
+            let own = format!("{own}then = \"remedied\"\n");
+            write_fault(out, kind, times, (500, shape.span_s), "500ms..2s", &own);
+        }
     }
 }
 

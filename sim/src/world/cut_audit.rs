@@ -183,6 +183,7 @@ impl World {
                 || self.store.is_foreign(key)
                 || self.store.is_left_over(key)
                 || self.store.cuts.named.contains(key)
+                || self.store.may_be_last_copy(key)
         };
         let mut keys = self.store.bucket.objects.keys();
         let key = keys.find(|key| key.starts_with(CUT_PREFIX) && !stays(key))?;

@@ -3,6 +3,7 @@
 
 mod deletions;
 mod errors;
+mod evidence;
 mod lies;
 mod link;
 mod losses;
@@ -87,6 +88,9 @@ pub struct Store {
     pub losses: Losses,
     /// By strike: the lost objects that the operator restores when it ends.
     pub to_put_back: BTreeMap<u32, Vec<String>>,
+    /// By strike: the copy of the bucket that is put back when it ends.
+    snapshots: BTreeMap<u32, BTreeMap<String, Bytes>>,
+    evidence: evidence::Evidence,
     /// The narrow links.
     pub link: Link,
     /// The keys of the objects of others.
@@ -99,6 +103,8 @@ pub struct Store {
     pub is_remedied: bool,
     /// Whether the operator has asked for the other objects of earlier claims to be deleted.
     is_cleaned: bool,
+    /// Whether the operator is skipping lost chunks, which lists their parts again.
+    pub(super) is_skipping: bool,
     pub(super) logs: BTreeMap<PartitionId, TieredLog>,
     /// Until when requests may fail or wait because of a fault.
     pub(super) troubled_until: Option<Nanos>,
@@ -151,6 +157,9 @@ impl Store {
             ever_listed,
             is_remedied: false,
             is_cleaned: false,
+            is_skipping: false,
+            snapshots: BTreeMap::new(),
+            evidence: Default::default(),
             logs,
             troubled_until: None,
             lagging_until: None,
@@ -185,6 +194,7 @@ impl Store {
     pub(super) fn recover(&mut self) {
         self.faults.clear();
         self.lying.clear();
+        self.snapshots.clear();
         self.wrong.clear();
         self.link.rates.clear();
         let lost: Vec<String> = self.losses.keys().cloned().collect();
@@ -195,6 +205,8 @@ impl Store {
     pub(super) fn inherit(&mut self, other: &Store) {
         (self.bucket, self.foreign) = (other.bucket.clone(), other.foreign.clone());
         self.losses = other.losses.clone();
+        let keys = other.bucket.objects.keys().chain(other.losses.keys());
+        self.evidence.inherited = keys.cloned().collect();
     }
 
     /// No request or response is on its way any more.
@@ -269,6 +281,7 @@ impl World {
 
     /// A node that was paused since then sees the failures of its requests only now.
     pub(crate) fn prolong_store_trouble(&mut self, since: Nanos) {
+        self.store.evidence.resumed_at = Some(self.now);
         self.store.losses.prolong(since, self.now + self.ledger.latest(500));
         if self.was_store_troubled(since) {
             self.ledger.tolerates("a store failure that is seen after a pause", true);
@@ -346,6 +359,9 @@ impl World {
                     _ => {}
                 }
                 let result = self.store.apply(&request);
+                if let StoreRequest::Get { key, at, .. } = &request {
+                    self.check_read(key, *at, &result)?;
+                }
                 self.count_download(&result);
                 if result.is_err() && self.reads_expired_chunk(node, life, &request) {
                     self.ledger.tolerates("a read that waits for lagging metadata", true);

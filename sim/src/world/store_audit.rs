@@ -139,7 +139,11 @@ impl World {
         };
         let mut keys = self.store.bucket.objects.keys().filter(is_ours);
         let is_held = |key: &str| self.may_lack_partitions() && self.store.cuts.named.contains(key);
-        let key = keys.find(|key| !self.store.listed.1.contains(*key) && !is_held(key))?;
+        let key = keys.find(|key| {
+            !self.store.listed.1.contains(*key)
+                && !is_held(key)
+                && !self.store.may_be_last_copy(key)
+        })?;
         Some(format!("no manifest lists {key}, and it is never deleted"))
     }
 

@@ -90,10 +90,14 @@ impl World {
             && !self.scenario.faults.is_empty()
             && self.scenario.faults.iter().all(|fault| FAULTS[fault.row].name == "store_lies");
         let was_local = |chunk: &&Chunk| is_misled || chunk.next > partition.start();
-        let local = manifest.objects().filter(|chunk| is_usable && was_local(chunk));
+        let has_parts = |chunk: &&Chunk| {
+            let key = chunk.name.key(partition.place());
+            self.store.losses.is_lost(&key) && self.store.has_all_parts(&key)
+        };
+        let local = manifest.objects().filter(|c| is_usable && (was_local(c) || has_parts(c)));
         let key =
             local.map(|c| c.name.key(partition.place())).find(|key| self.is_plainly_lost(key))?;
-        Some(format!("{key} is lost, and its leader does not upload it again"))
+        Some(format!("{key} is lost, and is not uploaded again"))
     }
 
     fn unmerged_chunks(&self, node: &Node, partition: &Partition) -> Option<String> {

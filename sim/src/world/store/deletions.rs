@@ -47,6 +47,8 @@ impl World {
                 copied = offsets;
             } else if !self.store.losses.covers(place, last..last + 1) {
                 return fail(&format!("the last copy of offset {last} of {topic}-{}", place.1));
+            } else if let Some(lost) = self.unread_successor(key, place, last) {
+                return fail(&format!("the last copy of offset {last}, although {lost} is lost"));
             } else {
                 *self.ledger.causes.tolerated.entry(LOST_TWIN).or_default() += 1;
             }
@@ -100,7 +102,7 @@ impl World {
     }
 }
 
-/// The cluster relies on its confirmed upload, and cannot know of the loss at once.
+/// The loss has followed the read that the cluster relies on, or the operator has accepted it.
 const LOST_TWIN: &str = "a deleted batch whose other copy the store has lost";
 
 #[cfg(test)]

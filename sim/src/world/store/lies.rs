@@ -1,8 +1,9 @@
 //! A store that reports a success which it has not had.
 
 use super::Store;
+use crate::store::error;
 use crate::store::objects::Kind;
-use sordini_core::seam::store::{StoreOk, StoreRequest, StoreResult};
+use sordini_core::seam::store::{StoreErrorKind, StoreOk, StoreRequest, StoreResult};
 
 /// What a false success hides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,6 +16,8 @@ pub enum Lie {
     List,
     /// The key had an object, which is overwritten.
     Create,
+    /// The object is stored, but every read of it fails.
+    Unreadable,
 }
 
 /// A fault that is active.
@@ -38,6 +41,15 @@ impl Store {
                     self.losses.begin(key, body.concat().into());
                 }
                 return Ok(StoreOk::Done);
+            }
+            StoreRequest::Put { key, body } if self.lies(Lie::Unreadable, Some(key)) => {
+                self.bucket.objects.insert(key.clone(), Default::default());
+                self.losses.begin(key, body.concat().into());
+                self.losses.failing.insert(key.clone());
+                return Ok(StoreOk::Done);
+            }
+            StoreRequest::Get { key, .. } if self.losses.failing.contains(key) => {
+                return error(StoreErrorKind::Unknown, "injected 500 Internal Error");
             }
             StoreRequest::Delete { key } if self.lies(Lie::Delete, Some(key)) => {
                 return Ok(StoreOk::Done);

@@ -7,7 +7,7 @@ use crate::scenario::{BadInput, Params};
 use crate::store::objects::{self, Kind};
 use crate::world::World;
 use bytes::Bytes;
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::metadata::PartitionId;
 use std::ops::Range;
 
@@ -17,6 +17,7 @@ enum Which {
     Oldest,
     Newest,
     All,
+    Merged,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,16 +25,22 @@ enum How {
     Gone,
     Empty,
     Corrupt,
+    Unreadable,
 }
 
-const WHICH: [(&str, Which); 4] = [
+const WHICH: [(&str, Which); 5] = [
     ("one", Which::One),
     ("oldest", Which::Oldest),
     ("newest", Which::Newest),
     ("all", Which::All),
+    ("merged", Which::Merged),
 ];
-const HOW: [(&str, How); 3] =
-    [("gone", How::Gone), ("empty", How::Empty), ("corrupt", How::Corrupt)];
+const HOW: [(&str, How); 4] = [
+    ("gone", How::Gone),
+    ("empty", How::Empty),
+    ("corrupt", How::Corrupt),
+    ("unreadable", How::Unreadable),
+];
 
 /// Which objects are lost, and how.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,9 +59,9 @@ impl Damage {
         Ok(Damage { what, which, how })
     }
 
-    /// Draws those keys.
+    /// Draws those keys, with the values that suit every kind of object.
     pub fn draw(chance: &mut Chance) -> String {
-        let (which, how) = (chance.pick(&WHICH).0, chance.pick(&HOW).0);
+        let (which, how) = (chance.pick(&WHICH[..4]).0, chance.pick(&HOW[..3]).0);
         format!("which = \"{which}\"\nhow = \"{how}\"\n")
     }
 }
@@ -74,6 +81,8 @@ pub struct Losses {
     /// What the objects that are lost now would contain.
     originals: BTreeMap<String, Bytes>,
     records: BTreeMap<String, LostRecords>,
+    /// The lost objects whose reads by nodes fail. Offline tools find them empty.
+    pub(super) failing: BTreeSet<String>,
 }
 
 impl Losses {
@@ -123,6 +132,7 @@ impl Losses {
     }
 
     pub(super) fn end(&mut self, key: &str) -> Option<Bytes> {
+        self.failing.remove(key);
         self.originals.remove(key)
     }
 
@@ -166,6 +176,7 @@ impl Store {
         let is_target = |key: &&String| {
             damage.what.has(key)
                 && (damage.which == Which::All || is_needed(key))
+                && (damage.which != Which::Merged || self.has_all_parts(key))
                 && !self.is_foreign(key)
                 && !self.losses.is_lost(key)
         };
@@ -178,7 +189,7 @@ impl Store {
             keys = match damage.which {
                 Which::Oldest => keys.drain(..1).collect(),
                 Which::Newest => keys.split_off(keys.len() - 1),
-                Which::One | Which::All => vec![one],
+                Which::One | Which::All | Which::Merged => vec![one],
             };
         }
         for key in &keys {
@@ -194,8 +205,35 @@ impl Store {
                 self.bucket.objects.insert(key.clone(), left.into());
             }
             self.losses.begin(key, original);
+            self.losses.failing.extend((damage.how == How::Unreadable).then(|| key.clone()));
         }
         keys
+    }
+
+    /// Copies the intact objects for a strike. False if the cluster has no claim yet.
+    pub fn take_snapshot(&mut self, strike: u32) -> bool {
+        let mut objects = self.bucket.objects.clone();
+        objects.retain(|key, _| !self.losses.is_lost(key));
+        self.snapshots.extend((self.owner > 0).then_some((strike, objects)));
+        self.owner > 0
+    }
+
+    /// Replaces the cluster's objects by that copy. Returns the keys that it lacks.
+    pub fn roll_back(&mut self, strike: u32) -> Vec<String> {
+        let Some(copy) = self.snapshots.remove(&strike) else { return Vec::new() };
+        let is_later = |key: &&String| {
+            !copy.contains_key(*key) && !self.is_foreign(key) && !self.losses.is_lost(key)
+        };
+        let later = Vec::from_iter(self.bucket.objects.keys().filter(is_later).cloned());
+        for key in &later {
+            let original = self.bucket.objects.remove(key).expect("it was listed");
+            self.losses.begin(key, original);
+        }
+        for (key, object) in copy {
+            self.losses.end(&key);
+            self.bucket.objects.insert(key, object);
+        }
+        later
     }
 
     /// The operator restores an object from an old version, if it is still lost.

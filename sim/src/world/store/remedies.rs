@@ -42,7 +42,10 @@ impl World {
         if self.store.losses.is_lost(&Owner::key(self.store.owner)) {
             self.move_store()?;
         }
-        self.skip_lost_chunks()
+        self.store.is_skipping = true;
+        self.skip_lost_chunks()?;
+        self.store.is_skipping = false;
+        Ok(())
     }
 
     fn move_store(&mut self) -> Result<(), Failure> {
@@ -115,6 +118,10 @@ impl World {
         let lost: Vec<String> = self.store.losses.keys().filter(is_listed).cloned().collect();
         for key in lost {
             for run in 0.. {
+                // The controller may have rebuilt it.
+                if !self.store.losses.is_lost(&key) {
+                    break;
+                }
                 let Some((topic, place, offset)) = self.last_offset_of(&key)? else { break };
                 let (partition, key) = (place.1, Some(key.clone()));
                 let reply = self.command(StoreCommand::Skip { topic, partition, offset, key })?;
@@ -164,6 +171,8 @@ impl World {
                 // It waits for a recovery point.
                 Ok(StoreReply::Waiting { .. }) if self.may_lack_cuts() => return Ok(()),
                 Ok(StoreReply::Done) => self.pause(SECOND)?,
+                // The scrub has yet to find an unreadable chunk.
+                Err(why) if why.contains("failing") && !self.store.losses.failing.is_empty() => {}
                 Err(why) if self.may_pass(why) => {}
                 _ => break,
             }

@@ -17,6 +17,14 @@ pub(in crate::world) struct Listing {
     commits: u64,
 }
 
+impl Listing {
+    /// The chunks and gaps that end after an offset.
+    pub fn chunks_from(&self, place: PartitionId, offset: u64) -> &[Chunk] {
+        let all = self.chunks.get(&place).map_or(&[][..], Vec::as_slice);
+        &all[all.partition_point(|chunk| chunk.next.0 <= offset)..]
+    }
+}
+
 impl Store {
     /// Updates [`Store::listed`], and checks that the bucket has the new chunks.
     pub(super) fn follow_manifests(&mut self, metadata: &Metadata) -> Result<(), Failure> {
@@ -49,7 +57,9 @@ impl Store {
             return Err(Failure::new(TIERS, format!("{key} is listed, but not stored")));
         }
         if !self.listed.1.contains(&key) {
-            self.uploads.check_added(place, chunk.name)?;
+            if !(self.is_skipping && self.losses.covers(place, chunk.name.base.0..chunk.next.0)) {
+                self.uploads.check_added(place, chunk.name)?;
+            }
             self.ever_listed.insert(key.clone());
             self.listed.1.insert(key);
         }
