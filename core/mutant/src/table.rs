@@ -1046,6 +1046,21 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "redpanda#30996",
     },
     Mutant {
+        id: "W09",
+        change: "a mirror believes one broker of its source",
+        known_from: "the release of format 5",
+    },
+    Mutant {
+        id: "W10",
+        change: "a record that only the copy or its source has counts as compacted",
+        known_from: "the release of format 5",
+    },
+    Mutant {
+        id: "W11",
+        change: "a copied transaction stays open across a gap that hides its marker",
+        known_from: "the release of format 5",
+    },
+    Mutant {
         id: "X01",
         change: "a leader keeps only each follower's first clean point, so tombstones stay",
         known_from: "any cache that only a restart refreshes",

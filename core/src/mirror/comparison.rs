@@ -11,6 +11,7 @@ use super::batches::{Fingerprint, fingerprints};
 use crate::base::mirror::COPIED_PRODUCER;
 use crate::partition::marker_of;
 use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_mutant::mutant;
 use sordini_wire::batch::{Batch, Marker};
 use std::ops::{Range, RangeInclusive};
 
@@ -208,7 +209,7 @@ impl Comparison {
             self.keys.retain(|_, last| last.doubt != Doubt::Open(producer));
         }
         match self.hashes.end().checked_add(1) {
-            _ if !self.keys.is_empty() => Verdict::Fetch,
+            _ if mutant!(W10, !self.keys.is_empty(), false) => Verdict::Fetch,
             Some(hash) if self.agreed_end() < end => self.rewind(self.agreed_end(), hash),
             _ => Verdict::Agreed(self.agreement()),
         }

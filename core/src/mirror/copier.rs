@@ -453,7 +453,7 @@ impl Copier {
             *at == sent || env.now().ms_since(*at) < partition.config.delete_retention_ms
         };
         partition.transactions.open().any(|id| !self.sighted.get(&id).is_some_and(is_recent))
-            && self.is_overdue(env)
+            && mutant!(W11, self.is_overdue(env), false)
     }
 
     /// Whether what is not copied yet may be older than `delete.retention.ms`.

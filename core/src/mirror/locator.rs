@@ -8,6 +8,7 @@ use super::port::{Lane, Line, Port, Source};
 use super::view::View;
 use sordini_btree::BTreeMap;
 use sordini_log::Mono;
+use sordini_mutant::mutant;
 use sordini_wire::message::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 
 /// One request, on its way to a broker and then to the witnesses.
@@ -126,13 +127,15 @@ impl Locator {
             _ => 2,
         };
         let first = self.address(source);
+        // A bootstrap address can be an alias of one of the witnesses.
+        let count = count.saturating_add(usize::from(!view.lists(&first)));
         let listed = view.brokers.values().map(String::as_str).filter(|one| *one != first);
         // Neighbouring IDs may share a rack.
         let spread = listed.step_by((view.brokers.len() / count).max(1));
         self.calls.retain(|_, line| line.poll::<MetadataResponse>(env).is_none());
         for address in spread.chain(self.addresses(source)) {
             let is_new = address != first && inquiry.witnesses.iter().all(|one| one != address);
-            if is_new && inquiry.witnesses.len() < count {
+            if is_new && inquiry.witnesses.len() < count && mutant!(W09, true, false) {
                 inquiry.witnesses.push(address.into());
             }
         }

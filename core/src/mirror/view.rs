@@ -4,6 +4,7 @@ use super::Env;
 use super::port::{Lane, Line, Source, error_text};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::Mono;
+use sordini_mutant::mutant;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::list_offsets::{ListOffsetsPartition, ListOffsetsResponse};
 use sordini_wire::message::list_offsets::{ListOffsetsRequest, ListOffsetsTopic};
@@ -166,7 +167,7 @@ impl View {
         let Leadership { leader, replicas, .. } = topic.leaders.get(&index)?;
         let mut silent =
             replicas.iter().filter(|id| *id != leader && !self.responders.contains(*id));
-        silent.find_map(|id| self.brokers.get(id)).map(String::as_str)
+        silent.find_map(|id| mutant!(W09, self.brokers.get(id), None)).map(String::as_str)
     }
 
     /// Whether most brokers, or all its running followers, vouch for a partition's leader.

@@ -182,6 +182,12 @@ impl Survey {
         versions: &ApiVersionsResponse,
         notes: &mut Vec<Note>,
     ) -> Result<Step, String> {
+        // Outdated configs and ACLs would replace newer ones.
+        if !view.is_confirmed {
+            return Err("too few of its brokers respond to rule out stale metadata; check that \
+                        they run, and that this cluster can reach their advertised listeners"
+                .into());
+        }
         // A Sordini that is taken for Kafka would get a weaker fence, or none.
         if versions.error_code != 0 {
             return Err(format!("ApiVersions has failed: {}", error_text(versions.error_code)));
