@@ -1085,6 +1085,16 @@ pub const MUTANTS: &[Mutant] = &[
         change: "relieving a full disk puts two replicas in one rack",
         known_from: "any goal that ignores a higher one",
     },
+    Mutant {
+        id: "W20",
+        change: "mirrored clusters issue the same producer IDs",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "W21",
+        change: "a consumer's leader epoch is looked up among the copy's own",
+        known_from: "Sordini 9c382412",
+    },
 ];
 
 impl Mutant {

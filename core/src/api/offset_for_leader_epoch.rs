@@ -15,6 +15,7 @@ use crate::fetch::{ReadError, check_epoch};
 use crate::metadata::TopicRef;
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
+use sordini_mutant::mutant;
 use sordini_wire::message::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
     OffsetForLeaderPartition, OffsetForLeaderTopicResult,
@@ -86,7 +87,7 @@ fn end_of(
     }
     // A client may not learn of an end that could still vanish.
     let end = partition.high_watermark();
-    if is_consumer {
+    if mutant!(W21, is_consumer, false) {
         if let Some(cutover) = partition.cutover_after(epoch) {
             return Ok(Some((asked.leader_epoch, cutover.min(end).wire())));
         }

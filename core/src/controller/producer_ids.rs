@@ -14,6 +14,7 @@ use crate::peers::frame::Frame;
 use crate::replicas::Replicas;
 use crate::waits::Waits;
 use sordini_log::{LogId, Offset};
+use sordini_mutant::mutant;
 use sordini_raft::NodeId;
 use std::ops::Range;
 
@@ -159,7 +160,7 @@ impl Controller {
         let (first, _) = self.propose(replicas, local, peers, drafting, ctx, |admin| {
             let metadata = admin.metadata();
             let mut first = metadata.producer_id_next();
-            if first < COMMON_IDS_END && !metadata.mirrors().is_unused() {
+            if mutant!(W20, first < COMMON_IDS_END, false) && !metadata.mirrors().is_unused() {
                 first = first_unique_id(metadata.cluster_id().unwrap_or_default());
             }
             admin.draft.put(MetadataRecord::ProducerIdBlock { next: first + BLOCK });

@@ -46,6 +46,8 @@ pub(super) struct History {
     /// Whether the clients are to finish, and how many producers have not.
     pub is_over: bool,
     pub producers: u32,
+    /// The producer IDs that each cluster has issued.
+    pub producer_ids: BTreeSet<(Side, i64)>,
     /// Up to where the records of [`TRIMMED`] may have been deleted.
     pub deleted: i64,
     /// The partitions whose source has lost a tail.

@@ -66,6 +66,7 @@ async fn init(client: &mut Client<'_, '_>, side: Side, is_transactional: bool) -
     };
     let read = |r: InitProducerIdResponse| checked(r.error_code, (r.producer_id, r.producer_epoch));
     let (id, epoch) = client.call((side, server), 4, &request, read).await.ok()?;
+    client.pair().history.producer_ids.insert((side, id));
     Some(Session { side, id, epoch, is_transactional, sequences: BTreeMap::new() })
 }
 
@@ -104,6 +105,11 @@ async fn send(
     to: Place,
     gives_up: impl Fn(&Client<'_, '_>) -> bool,
 ) -> Result<bool, Failure> {
+    let has_issued = |side| client.pair().history.producer_ids.contains(&(side, session.id));
+    if has_issued(Side::Old) && has_issued(Side::New) {
+        let what = format!("both clusters have issued the producer ID {}", session.id);
+        return Err(Failure::new("acked_durability", what));
+    }
     let (bytes, first, count) = batch(client, session, to);
     let id = session.is_transactional.then_some(Str::of(TRANSACTIONAL_ID));
     loop {
