@@ -17,7 +17,8 @@ use crate::heap::{MS, Nanos};
 use bytes::Bytes;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::api::ApiKey;
-use sordini_wire::batch::Batch;
+use sordini_wire::batch::{Batch, BatchBuilder};
+use sordini_wire::codec::Codec;
 use sordini_wire::message::Message;
 use sordini_wire::primitive::{Reader, Str, Uuid};
 
@@ -203,10 +204,36 @@ impl Kafka {
 
 /// A broker loses its controller, for a while or for good. The other one takes over.
 pub(super) fn cut_off(pair: &mut Pair<'_>) {
-    let broker = pair.chance.below(BROKERS.into()) as u32;
+    // Mostly the one that mirrors ask first.
+    let broker = u32::from(pair.chance.odds(1, 4));
     let until = if pair.chance.odds(1, 4) { pair.after_ms(1500) } else { Nanos::MAX };
     pair.kafka.stale = Some(Box::new(Stale { broker, until, state: pair.kafka.clone() }));
     pair.tell(|| format!("Kafka: broker {broker} loses its controller"));
+}
+
+/// The table loses a key that is written only once, and the cleaner leaves only a header of the
+/// batches that take its offsets. False if the tail has no such key that a mirror may have copied.
+pub(super) fn hide_loss(pair: &mut Pair<'_>) -> bool {
+    let now = pair.now;
+    let partition = pair.kafka.partition(TABLE.0, TABLE.1).expect("the operator has created it");
+    let (cleaned, high_watermark) =
+        (partition.cleaned, partition.high_watermark(now.saturating_sub(150 * MS)));
+    let is_lost = |stored: &Stored| {
+        let mut records = stored.batch.records(1 << 20).expect("a batch opens").flatten();
+        (cleaned..high_watermark).contains(&stored.batch.base_offset())
+            && records.any(|one| one.key.unwrap_or_default().starts_with(b"unique"))
+    };
+    let Some(kept) = partition.log.iter().position(is_lost) else { return false };
+    let from = partition.log[kept].batch.base_offset();
+    let header = BatchBuilder::new(Codec::None).base_offset(from).build_batch();
+    let batch = header.reaching(partition.end);
+    partition.log.truncate(kept);
+    partition.log.push(Stored { batch, replicated_at: now, expires_at: None });
+    partition.sequences.retain(|_, offset| *offset < from);
+    partition.epoch += 1;
+    pair.history.lose(TABLE, from);
+    pair.tell(|| format!("Kafka: {TABLE:?} loses from {from}, and is refilled and compacted"));
+    true
 }
 
 /// A restart or an election. With `loses`, the new leader lacks the last batches.

@@ -256,6 +256,9 @@ impl Operator<'_, '_> {
             }
             steps += 1;
         }
+        while self.story.hides_loss && !self.client.with(kafka::hide_loss) {
+            self.look("a key to lose").await?;
+        }
         Ok(())
     }
 

@@ -47,6 +47,8 @@ pub struct Mirroring {
     pub stale_broker: bool,
     /// Whether a transactional topic is compacted, and the mirror pauses until markers are gone.
     pub cleans_markers: bool,
+    /// Whether that Kafka loses the tail of a table, and compacts all that replaces it.
+    pub hides_loss: bool,
 }
 
 impl Mirroring {
@@ -65,6 +67,7 @@ impl Mirroring {
             stalls_fetches: table.flag("stalls_fetches")?.unwrap_or(false),
             hides_fence: table.flag("hides_fence")?.unwrap_or(false),
             stale_broker: table.flag("stale_broker")?.unwrap_or(false),
+            hides_loss: table.flag("hides_loss")?.unwrap_or(false),
             cleans_markers: table.flag("cleans_markers")?.unwrap_or(false),
         };
         let Mirroring { is_kafka, ending, losses, hides_fence, .. } = mirroring;
@@ -72,8 +75,8 @@ impl Mirroring {
             return Err(table.bad("a mirror brings its own clients: remove the loads and the tool"));
         } else if is_kafka && (ending == Ending::Reverse || hides_fence) {
             return Err(table.bad("reverse and hides_fence need source = \"sordini\""));
-        } else if !is_kafka && mirroring.stale_broker {
-            return Err(table.bad_at("stale_broker", "stale_broker needs source = \"kafka\""));
+        } else if !is_kafka && (mirroring.stale_broker || mirroring.hides_loss) {
+            return Err(table.bad("stale_broker and hides_loss need source = \"kafka\""));
         } else if !is_kafka && losses > 0 {
             return Err(table.bad_at("losses", "losses needs source = \"kafka\""));
         }
@@ -158,6 +161,7 @@ fn story(chance: &mut Chance, out: &mut String, shape: &Shape) {
         true => {
             let _ = writeln!(out, "losses = {}", chance.pick(&[0, 1, 2, 3]));
             let _ = writeln!(out, "stale_broker = {}", chance.odds(1, 3));
+            let _ = writeln!(out, "hides_loss = {}", chance.odds(1, 3));
             let _ = writeln!(out, "cleans_markers = {}", chance.odds(1, 3));
         }
         false => {
