@@ -8,7 +8,7 @@
 //! Leader epochs would not do, since a sole replica can lose its tail within one epoch.
 
 use super::batches::{Fingerprint, fingerprints};
-use crate::base::mirror::COPIED_PRODUCER;
+use crate::base::mirror::{COPIED_PRODUCER, Cause};
 use crate::partition::marker_of;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_mutant::mutant;
@@ -44,13 +44,16 @@ pub(super) struct Premises {
 pub(super) struct Agreement {
     end: u64,
     vanished: Option<Vec<i64>>,
+    /// Whether all offsets of those transactions were searched.
+    is_conclusive: bool,
 }
 
 impl Agreement {
     /// The producers of whose open transactions the source has no copied record left, if that was
-    /// checked for a log with this end.
-    pub fn vanished(&self, end: u64) -> Option<&[i64]> {
-        self.vanished.as_deref().filter(|_| self.end == end)
+    /// checked for a log with this end. An error if the check could not tell.
+    pub fn vanished(&self, end: u64) -> Option<Result<&[i64], Cause>> {
+        let vanished = self.vanished.as_deref().filter(|_| self.end == end)?;
+        Some(if self.is_conclusive { Ok(vanished) } else { Err(Cause::Tombstones) })
     }
 }
 
@@ -103,6 +106,8 @@ pub(super) struct Comparison {
     /// The open transactions of which the source has shown no record, and no marker.
     unseen: BTreeSet<i64>,
     undecided: BTreeSet<i64>,
+    /// Below this offset, the source may have records that were not looked at.
+    unsearched: u64,
 }
 
 impl Comparison {
@@ -119,6 +124,7 @@ impl Comparison {
             keys: BTreeMap::new(),
             hashes: 0..=u64::MAX,
             anchor: None,
+            unsearched: 0,
             unseen: premises.open.keys().copied().collect(),
             undecided: premises.open.keys().copied().collect(),
             premises,
@@ -139,7 +145,13 @@ impl Comparison {
         self.passes > 0 || self.position > self.from
     }
 
-    /// One of the logs has nothing readable below `start`.
+    /// The copy's records before `to` cannot be read.
+    pub fn skip_unreadable(&mut self, to: u64) {
+        self.unsearched = self.unsearched.max(to);
+        self.start_at(to);
+    }
+
+    /// One of the logs has nothing below `start`.
     pub fn start_at(&mut self, start: u64) {
         self.premises.log.start = self.premises.log.start.max(start);
         (self.from, self.position) = (self.from.max(start), self.position.max(start));
@@ -153,7 +165,7 @@ impl Comparison {
     /// Takes the copy's next batch. `is_aborted` is none if that is unknown.
     pub fn read(&mut self, batch: &Batch, is_aborted: Option<bool>) {
         let Some(records) = fingerprints(batch, self.from) else {
-            return self.start_at(batch.next_offset() as u64);
+            return self.skip_unreadable(batch.next_offset() as u64);
         };
         self.bytes += batch.size();
         if self.bytes > WINDOW_BYTES && self.passes == 0 && !self.premises.covers_open {
@@ -179,7 +191,11 @@ impl Comparison {
     /// Takes the source's next batch.
     pub fn compare(&mut self, batch: &Batch) -> Verdict {
         let (before, end) = (self.position, self.premises.log.end);
-        let records = fingerprints(batch, before).unwrap_or_default();
+        let records = fingerprints(batch, before);
+        if records.is_none() && batch.base_offset() < end as i64 {
+            self.unsearched = self.unsearched.max(batch.next_offset() as u64);
+        }
+        let records = records.unwrap_or_default();
         let (copied, later) = records.split_at(records.partition_point(|one| one.offset < end));
         for record in copied {
             if self.recent.get(&record.offset).is_some_and(|own| *own != record.checksum) {
@@ -293,7 +309,8 @@ impl Comparison {
 
     fn agreement(&self) -> Agreement {
         let vanished = self.premises.covers_open.then(|| self.unseen.iter().copied().collect());
-        Agreement { end: self.premises.log.end, vanished }
+        let is_conclusive = self.unseen.iter().all(|id| self.premises.open[id] >= self.unsearched);
+        Agreement { end: self.premises.log.end, vanished, is_conclusive }
     }
 }
 
@@ -374,13 +391,23 @@ mod tests {
         let vanished = |source: &[Batch], is_overdue| {
             let open = [(id, 0)].into_iter().collect();
             let premises = Premises { open, covers_open: true, is_overdue, ..Default::default() };
-            run(&copy, source, premises).map(|agreement| agreement.vanished(100).unwrap().to_vec())
+            run(&copy, source, premises)
+                .map(|agreement| agreement.vanished(100).unwrap().unwrap().to_vec())
         };
         assert_eq!(vanished(&[record(0), record(105)], true), Ok(vec![]));
         assert_eq!(vanished(&[record(105)], true), Ok(vec![id]));
         let marker = |marker: Marker| [marker.batch(0, 7, 0, 0).base_offset(100).build_batch()];
         assert_eq!(vanished(&marker(Marker::Abort), false), Ok(vec![id]));
         assert_eq!(vanished(&marker(Marker::Commit), false), Err(0));
+    }
+
+    #[test]
+    fn a_transaction_that_was_not_searched_for_has_not_vanished() {
+        let open = [(COPIED_PRODUCER, 3)].into_iter().collect();
+        let premises = Premises { log: 0..9, open, covers_open: true, ..Default::default() };
+        let mut comparison = Comparison::new(premises);
+        comparison.skip_unreadable(9);
+        assert_eq!(comparison.if_disjoint().unwrap().vanished(9), Some(Err(Cause::Tombstones)));
     }
 
     proptest! {

@@ -282,7 +282,7 @@ impl Copier {
             Piece::Lost { .. } if !partition.is_sole_voter() => {
                 (self.check, self.retry_at) = (Check::Due, env.after_interval(10));
             }
-            Piece::Lost { to, .. } => comparison.start_at(to.0),
+            Piece::Lost { to, .. } => comparison.skip_unreadable(to.0),
             Piece::Asked => {}
             Piece::End => {
                 comparison.start_at(partition.start().0);
@@ -426,7 +426,7 @@ impl Copier {
         let mut end = env.replicas.partition(self.log).end().0;
         if end < to && self.may_lack_markers(env, sent) {
             let Check::Passed(agreement) = &self.check else { return Ok(false) };
-            let Some(vanished) = agreement.vanished(end) else {
+            let Some(vanished) = agreement.vanished(end).transpose()? else {
                 self.queue_comparison(env, true);
                 return Ok(false);
             };
