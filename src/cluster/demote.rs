@@ -77,8 +77,10 @@ pub fn run(args: &DemoteArgs) -> Result<()> {
         (false, "where no other node that may lead is in sync; it hands over once one is"),
         (true, "which it is handing over; run the command again to wait longer"),
     ];
-    let hidden = waits.then(|| Visibility::of(cluster).missing()).flatten();
-    complete(causes.into_iter().filter_map(explain).chain(hidden).collect())
+    if waits {
+        Visibility::of(cluster).warn();
+    }
+    complete(causes.into_iter().filter_map(explain).collect())
 }
 
 /// What the node leads once nothing more can be handed over, or after `timeout` without progress.

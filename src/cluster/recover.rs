@@ -93,6 +93,10 @@ pub fn run(args: &RecoverArgs) -> Result<()> {
         };
         print(&json_text(Value::from_iter(offline.iter().map(row))))?;
     }
+    if args.execute {
+        seen.warn();
+        return done;
+    }
     done.and(complete(Vec::from_iter(seen.missing())))
 }
 

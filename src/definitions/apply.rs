@@ -5,7 +5,7 @@ use crate::cli::BrokerArg;
 use crate::cluster::features::is_sordini;
 use crate::confirm::Confirm;
 use crate::group::config::DYNAMIC_GROUP_CONFIG;
-use crate::output::{Progress, combine_errors, count, listing, visible, warn};
+use crate::output::{Progress, combine_errors, count, listing, story, visible, warn};
 use crate::quota::{self, Quota};
 use crate::topic::SOURCE_TOPIC;
 use anyhow::{Context, Result, ensure};
@@ -70,7 +70,7 @@ pub fn run(args: &ApplyArgs) -> Result<()> {
     }
     let left_out = std::mem::take(&mut file.left_out);
     let changes = plan(cluster, file, args)?;
-    validate(cluster, wait, &changes)?;
+    validate(cluster, wait, &changes, args.confirm.is_dry_run())?;
     let rows = changes.iter().map(Change::row).collect::<Result<Vec<_>>>()?;
     listing(args.json, &["change", "name", "values"], &rows)?;
     left_out.iter().for_each(|what| eprintln!("left out: {}", visible(what)));
@@ -199,7 +199,12 @@ fn plan(cluster: &mut Cluster, file: Definitions, args: &ApplyArgs) -> Result<Ve
 }
 
 /// Has the controller judge the changes of topics, by its own rules.
-fn validate(cluster: &mut Cluster, wait: Duration, changes: &[Change]) -> Result<()> {
+fn validate(
+    cluster: &mut Cluster,
+    wait: Duration,
+    changes: &[Change],
+    is_dry_run: bool,
+) -> Result<()> {
     let (mut progress, mut errors) = (Progress::pieces(changes.len() as u64, "checks"), Vec::new());
     for (change, done) in changes.iter().zip(1..) {
         let checked = cluster.with_retries(wait, |cluster| match change {
@@ -214,6 +219,11 @@ fn validate(cluster: &mut Cluster, wait: Duration, changes: &[Change]) -> Result
         if let Err(error) = checked {
             errors.push(match error_code(&error) {
                 None => return Err(error),
+                // A principal that may only read can still compare.
+                Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) if is_dry_run => {
+                    progress.aside(|| warn(&format!("not validated: {}", story(&error))));
+                    continue;
+                }
                 Some(ErrorCode::INVALID_REPLICATION_FACTOR) => {
                     error.context("start more brokers, or use --replicas")
                 }

@@ -206,6 +206,7 @@ fn results_about_all_topics_say_that_some_are_hidden() {
         ("transaction find-hanging", 3),
         ("diagnostics -o -", 3),
         ("cluster recover", 3),
+        ("cluster recover --execute", 0),
         ("definitions export", 0),
         ("cluster elect", 0),
         ("cluster rebalance --dry-run", 0),
@@ -223,7 +224,8 @@ fn results_about_all_topics_say_that_some_are_hidden() {
 #[test]
 fn definitions_are_checked_before_anything_is_changed() {
     let dir = scratch();
-    let (shell, file) = (Shell::new(&dir.path().join("data")), path(dir.path(), "file"));
+    let broker = Broker::start(&dir.path().join("data"), &ACLS);
+    let (shell, file) = (Shell { broker }, path(dir.path(), "file"));
     let apply = |topics: &str, option: &str, code: i32, part: &str| {
         fs::write(&file, format!(r#"{{"topics": {{{topics}}}}}"#)).unwrap();
         expect(&shell, &format!("definitions apply {file} {option}"), code, part);
@@ -239,6 +241,8 @@ fn definitions_are_checked_before_anything_is_changed() {
     assert_eq!(shell.ok("topic list"), "");
     apply(good, "--yes", 0, "made 1 of");
     apply(larger, "--yes", 0, "a keeps its 1 replica");
+    shell.ok("acl add ANONYMOUS describe,describe-configs --cluster --topic b");
+    apply(typo, "--dry-run", 0, "not validated");
 }
 
 #[test]
