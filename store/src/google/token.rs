@@ -97,7 +97,8 @@ impl Issuer {
     async fn issue(&self) -> Result<Token> {
         match self {
             Issuer::ServiceAccount { email, key_id, key } => {
-                Token::new(&sign(email, key_id, key)?, LIFETIME_SECONDS)
+                // Signed anew after a minute, so that a token from a wrong clock does not last.
+                Token::new(&sign(email, key_id, key)?, MARGIN.as_secs() + 60)
             }
             Issuer::Instance(service) => {
                 let headers = [("metadata-flavor", "Google")];
