@@ -5,6 +5,7 @@ use bytes::Bytes;
 use sordini_core::seam::store::{StoreErrorKind, StoreOk, StoreRequest, StoreResult};
 use sordini_store::Store;
 use std::hash::{BuildHasher, RandomState};
+use std::time::Duration;
 
 pub const IGNORES_CONDITIONS: &str = "the store ignores If-None-Match or its equivalent, so two \
     clusters could claim one prefix; use a version with conditional writes, or gs:// for Google";
@@ -14,6 +15,8 @@ const BODY: Bytes = Bytes::from_static(b"Written by Sordini to test a store; saf
 const NAMES: [&str; 5] = ["object", "z", "a", "y", "b"];
 
 const ATTEMPTS: usize = 3;
+/// Google may limit each key to one write or deletion per second, and this test is faster.
+const THROTTLED_PAUSE: Duration = Duration::from_millis(1100);
 
 /// How a store that has passed all other tests treats a conditional write.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -46,6 +49,8 @@ fn execute(store: &Store, request: StoreRequest) -> StoreResult {
     for _ in 1..ATTEMPTS {
         match store.execute(request.clone()) {
             Err(error) if error.kind == StoreErrorKind::Unknown => {}
+            // Throttling has no kind of its own.
+            Err(error) if error.detail.contains("(429 ") => std::thread::sleep(THROTTLED_PAUSE),
             result => return result,
         }
     }

@@ -25,6 +25,8 @@ pub struct Bucket {
 pub enum Flaw {
     IgnoresConditions,
     ListsBackwards,
+    /// Rejects the next write to a key that has an object.
+    ThrottlesOnce,
 }
 
 impl Emulator {
@@ -66,6 +68,10 @@ impl Bucket {
         let is_conditional = header("x-goog-if-generation-match") == Some("0")
             && self.flaw != Some(Flaw::IgnoresConditions);
         Some(match (method, self.objects.get(key)) {
+            ("PUT", Some(_)) if self.flaw == Some(Flaw::ThrottlesOnce) => {
+                self.flaw = None;
+                failure(429, "SlowDown")
+            }
             ("PUT", Some(_)) if is_conditional => failure(412, "PreconditionFailed"),
             ("PUT", _) => {
                 let headers = format!("ETag: \"1\"\nx-goog-hash: md5={}", header("content-md5")?);

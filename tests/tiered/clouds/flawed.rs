@@ -87,6 +87,16 @@ fn a_flawed_store_is_not_claimed_and_an_existing_cluster_is_warned() {
 }
 
 #[test]
+fn a_store_that_throttles_a_second_write_to_a_key_passes() {
+    let (dir, server) = (scratch(), Emulator::start());
+    server.bucket().flaw = Some(Flaw::ThrottlesOnce);
+    let (passes, said) = check(dir.path(), GOOGLE, &[METADATA], &variables(&server.endpoint));
+    assert!(passes, "{said}");
+    let bucket = server.bucket();
+    assert!(bucket.flaw.is_none() && bucket.objects.is_empty());
+}
+
+#[test]
 fn an_s3_server_without_conditional_writes_is_named_and_still_works() {
     let (dir, server) = (scratch(), Emulator::start());
     let node = Node::start(dir.path(), "s3://bucket/prefix", &server);
