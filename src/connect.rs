@@ -1,7 +1,7 @@
 //! The options that select a cluster: bootstrap brokers, timeout and client properties.
 //!
-//! Flags override everything. The rest comes from a profile or from the environment, never from
-//! both: an address of one with a login or a name of the other would hit the wrong cluster.
+//! Flags override everything, and `--profile` ignores the environment. Other variables override
+//! `SORDINI_PROFILE` with a warning, but never take its login to another cluster.
 
 use crate::output::warn;
 use crate::topic::pair;
@@ -10,6 +10,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
 use sordini_client::client_properties::{self, Properties};
 use sordini_client::{Address, Brokers, ClientConfig, Cluster, Security};
+use sordini_wire::message::describe_cluster::DescribeClusterRequest;
 use std::fmt::Display;
 use std::io::{IsTerminal, stderr};
 use std::path::{Path, PathBuf};
@@ -125,9 +126,10 @@ impl BrokerArg {
         let client = &self.client;
         let doubt = match client.profile(self.names_brokers()) {
             _ if self.broker.is_some() => None,
-            Some(name) => client_properties::brokers(&all)
-                .is_none()
-                .then(|| format!("the profile {name} has no brokers")),
+            Some(name) if client_properties::brokers(&all).is_none() => {
+                Some(format!("the profile {name} has no brokers"))
+            }
+            Some(name) => client.overridden_profile(&name, Some(&brokers))?,
             None => client.overridden_default(&[BROKER_VARIABLE, CONFIG_VARIABLE]),
         };
         let doubt = doubt.map(|why| format!("{why}, so this command uses {address}"));
@@ -195,16 +197,19 @@ impl BrokerArg {
         let Bootstrap { brokers, protocol } = match (&self.broker, ambient, profile) {
             (Some(bootstrap), ..) => bootstrap.clone(),
             (None, Some(text), None) => text.parse().context(BROKER_VARIABLE)?,
-            (None, Some(text), Some(name)) => {
-                let own: Bootstrap = own.with_context(|| no_brokers(&name))?.parse()?;
-                let is_own = |one: &Address| own.brokers.iter().any(|known| known == one);
-                match text.parse::<Bootstrap>() {
-                    _ if self.client.has_profile() => own,
-                    Ok(ref some) if some.brokers.iter().all(is_own) => some.clone(),
-                    _ => bail!(conflict(BROKER_VARIABLE, &name)),
-                }
+            (None, Some(_), Some(name)) if self.client.has_profile() => {
+                own.with_context(|| no_brokers(&name))?.parse()?
             }
-            (None, None, Some(name)) if all.is_empty() => bail!(no_brokers(&name)),
+            (None, Some(text), Some(name)) => {
+                let named: Bootstrap = text.parse().context(BROKER_VARIABLE)?;
+                self.check_login(&name, &named.brokers, &all).with_context(|| {
+                    format!(
+                        "{BROKER_VARIABLE} differs from the profile of {PROFILE_VARIABLE}={name}, \
+                         and must not get its login; unset one of them, or add --broker"
+                    )
+                })?;
+                named
+            }
             (None, None, _) => own.unwrap_or(BROKER).parse()?,
         };
         set_protocol(&mut all, protocol)?;
@@ -214,20 +219,54 @@ impl BrokerArg {
         })?;
         Ok((brokers, all, security))
     }
+
+    /// Fails if `all` has the login of a profile whose cluster does not list these brokers.
+    fn check_login(&self, name: &str, named: &Brokers, all: &Properties) -> Result<()> {
+        let mut saved = profile::load(name)?;
+        let Some(own) = bootstrap(&saved) else { return Ok(()) };
+        let login = self.client.inherited_login(name, all)?;
+        let has_login = login.iter().any(|key| client_properties::is_supported(key));
+        if !has_login || named.iter().all(|one| own.has(one)) {
+            return Ok(());
+        }
+        set_protocol(&mut saved, own.protocol)?;
+        let mut cluster = self.connect_to(&own.brokers, Security::from_properties(&saved)?)?;
+        let mut nodes = Vec::from_iter(cluster.nodes()?.values().cloned());
+        // Newer clusters also list the brokers that are down.
+        let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
+        for node in cluster.call(&request).map(|all| all.brokers).unwrap_or_default() {
+            nodes.push(Address { host: node.host.to_string(), port: node.port as u16 });
+        }
+        for one in named.iter() {
+            let is_member = own.has(one) || nodes.contains(one);
+            ensure!(is_member, "the profile's cluster lists no broker {one}");
+        }
+        Ok(())
+    }
+}
+
+impl Bootstrap {
+    fn has(&self, address: &Address) -> bool {
+        self.brokers.iter().any(|known| known == address)
+    }
+}
+
+/// The brokers that these properties name.
+pub fn bootstrap(all: &Properties) -> Option<Bootstrap> {
+    client_properties::brokers(all)?.parse().ok()
+}
+
+/// Whether a property says who the client is.
+fn is_login(key: &str) -> bool {
+    let has = |words: &[&str]| words.iter().any(|word| key.contains(word));
+    let names = ["sasl.username", "ssl.key", "ssl.certificate.", "basic.auth."];
+    (profile::is_secret(key) || has(&names)) && !has(&["ssl.ca.", "ssl.truststore."])
 }
 
 fn no_brokers(name: &str) -> String {
     format!(
-        "the profile {name} has no brokers, and the environment never completes a profile; add \
+        "the profile {name} has no brokers, and the environment never completes --profile; add \
          --broker, here or to `sordini profile set {name}`"
-    )
-}
-
-/// The error for a variable that contradicts `SORDINI_PROFILE`. Either may be the intended one.
-pub fn conflict(variable: &str, name: &str) -> String {
-    format!(
-        "{variable} differs from the profile of {PROFILE_VARIABLE}={name}; unset one of them, or \
-         add --profile {name}"
     )
 }
 
@@ -291,6 +330,39 @@ impl ClientArgs {
         Some(format!("{set} overrides the default profile {name}"))
     }
 
+    /// Says so if a variable has changed the brokers or other settings of the profile in use.
+    pub fn overridden_profile(
+        &self,
+        name: &str,
+        brokers: Option<&Brokers>,
+    ) -> Result<Option<String>> {
+        if self.has_profile() || self.names_cluster() {
+            return Ok(None);
+        }
+        let saved = profile::load(name)?;
+        let is_own = |one: &Address| bootstrap(&saved).is_some_and(|own| own.has(one));
+        let is_moved = brokers.is_some_and(|brokers| !brokers.iter().all(is_own));
+        let set = if is_moved && variable(BROKER_VARIABLE).is_some() {
+            Some(BROKER_VARIABLE)
+        } else {
+            let differs = self.file_settings()?.iter().any(|(k, v)| saved.get(k) != Some(v));
+            differs.then_some(CONFIG_VARIABLE)
+        };
+        Ok(set.map(|set| format!("{set} overrides the profile {name}")))
+    }
+
+    /// The keys of a login that `all` has from this profile alone.
+    pub fn inherited_login(&self, name: &str, all: &Properties) -> Result<Vec<String>> {
+        let (mut saved, file) = (profile::load(name)?, self.file_settings()?);
+        saved.retain(|key, _| is_login(key) && all.contains_key(key));
+        saved.retain(|key, _| !file.contains_key(key) && self.given(key).is_none());
+        Ok(saved.into_keys().collect())
+    }
+
+    fn file_settings(&self) -> Result<Properties> {
+        profile::settings(self.file().as_deref().map(read).transpose()?.unwrap_or_default())
+    }
+
     fn file(&self) -> Option<PathBuf> {
         let given = self.command_config.clone();
         if self.has_profile() { given } else { config_file(given) }
@@ -312,10 +384,15 @@ impl ClientArgs {
         let mut all = name.as_deref().map(profile::load).transpose()?.unwrap_or_default();
         if let Some(file) = file {
             let found = read(&file)?;
-            if let Some(name) = name.filter(|_| self.command_config.is_none()) {
-                let mut settings = profile::settings(found.clone())?.into_iter();
-                let is_same = settings.all(|(key, value)| all.get(&key) == Some(&value));
-                ensure!(is_same, conflict(CONFIG_VARIABLE, &name));
+            // A login without an address belongs to the brokers of the environment.
+            let ambient = variable(BROKER_VARIABLE).filter(|_| found.keys().any(|k| is_login(k)));
+            let both = bootstrap(&all).zip(bootstrap(&found).or_else(|| ambient?.parse().ok()));
+            let is_elsewhere =
+                both.is_some_and(|(own, new)| !new.brokers.iter().any(|b| own.has(b)));
+            if is_elsewhere && self.command_config.is_none() {
+                // Neither cluster may get the other's login.
+                let servers = [registry::URL, "bootstrap.servers", "metadata.broker.list"];
+                all.retain(|key, _| !is_login(key) && !servers.contains(&key.as_str()));
             }
             client_properties::merge(&mut all, &found);
         }

@@ -249,7 +249,7 @@ Examples:
   sordini topic list --profile prod
 
 Profiles are files with the mode 600 in ~/.config/sordini/profiles. Other options override their
-settings. The environment never adds an address or a login to a profile.";
+settings. So do environment variables, with a warning, unless --profile names the profile.";
 
 const USE_EXAMPLES: &str = "\
 Examples:

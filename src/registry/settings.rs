@@ -1,10 +1,10 @@
 //! Which HTTP server a command uses, and whether the default profile's login may go there.
 
 use super::{PREFIX, Registry, RegistryArg, URL, URL_VARIABLE, urls};
-use crate::connect::{BROKER_VARIABLE, Bootstrap, CONFIG_VARIABLE, ClientArgs, conflict, variable};
+use crate::connect::{BROKER_VARIABLE, CONFIG_VARIABLE, ClientArgs, bootstrap, variable};
 use crate::output::warn;
 use crate::{confirm, profile};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use sordini_client::client_properties::{self, Properties};
 use std::time::Duration;
 use ureq::http::Uri;
@@ -18,11 +18,11 @@ impl RegistryArg {
         let is_default = in_use.is_some() && client.chosen_profile().is_none();
         let all = match (named, &in_use) {
             (Some(text), Some(name)) if is_default => with_default(client, name, text)?,
+            (_, Some(name)) if !is_default && given.is_none() && !client.has_profile() => {
+                with_variables(client, name, ambient.as_ref())?
+            }
             _ => client.merged(names_brokers)?,
         };
-        if let (Some(text), Some(name)) = (&ambient, client.chosen_profile()) {
-            ensure!(has_urls(&all, &urls(text)?), conflict(URL_VARIABLE, &name));
-        }
         let text = named.or(all.get(URL)).with_context(|| match &in_use {
             Some(name) => format!(
                 "no schema registry is known to the profile {name}; add --registry URL, here or to \
@@ -69,9 +69,7 @@ fn with_default(client: &ClientArgs, name: &str, text: &str) -> Result<Propertie
     // A default that cannot be read must not block a command that does not need it.
     let (uris, mut all) = (urls(text)?, profile::load(name).unwrap_or_default());
     if !has_urls(&all, &uris) {
-        let brokers = client_properties::brokers(&all).and_then(|b| b.parse::<Bootstrap>().ok());
-        let brokers = brokers.iter().flat_map(|all| all.brokers.iter()).map(|b| b.host.clone());
-        let hosts = Vec::from_iter(own_urls(&all).iter().map(host).chain(brokers));
+        let hosts = Vec::from_iter(own_urls(&all).iter().map(host).chain(broker_hosts(&all)));
         let is_known = are_on(&uris, &hosts);
         let is_trust = |key: &str| key.starts_with("ssl.ca.") || key.starts_with("ssl.truststore.");
         all.retain(|key, _| is_known && is_trust(key.strip_prefix(PREFIX).unwrap_or(key)));
@@ -83,6 +81,35 @@ fn with_default(client: &ClientArgs, name: &str, text: &str) -> Result<Propertie
     }
     client_properties::merge(&mut all, &client.merged(true)?);
     Ok(all)
+}
+
+/// The properties for `SORDINI_PROFILE`, whose registry other variables may replace. Its login
+/// follows only to its brokers' hosts, unless it names no server at all.
+fn with_variables(client: &ClientArgs, name: &str, ambient: Option<&String>) -> Result<Properties> {
+    let (saved, mut all) = (profile::load(name)?, client.merged(true)?);
+    let why = match ambient {
+        Some(_) => Some(format!("{URL_VARIABLE} overrides the profile {name}")),
+        None => client.overridden_profile(name, None)?,
+    };
+    let Some((why, text)) = why.zip(ambient.or(all.get(URL)).cloned()) else { return Ok(all) };
+    let (uris, own, mut hosts) = (urls(&text)?, own_urls(&saved), broker_hosts(&saved));
+    if has_urls(&saved, &uris) {
+        return Ok(all);
+    }
+    warn(&format!("{why}, so this command uses {text}"));
+    let is_bound = !own.is_empty() || !hosts.is_empty();
+    // Another port beside its registry may be another cluster.
+    hosts.retain(|known| own.iter().all(|uri| host(uri) != *known));
+    let login = client.inherited_login(name, &all)?;
+    if is_bound && !are_on(&uris, &hosts) && !login.is_empty() {
+        all.retain(|key, _| !login.contains(key));
+        warn("the profile's login is not sent there; to send it, give the URL as --registry");
+    }
+    Ok(all)
+}
+
+fn broker_hosts(all: &Properties) -> Vec<String> {
+    bootstrap(all).iter().flat_map(|own| own.brokers.iter()).map(|b| b.host.clone()).collect()
 }
 
 fn own_urls(all: &Properties) -> Vec<Uri> {

@@ -96,13 +96,24 @@ fn the_environment_neither_completes_a_profile_nor_overrides_it_silently() {
     run(&[], "profile set test --command-config typo", false, "instead of bootstrap.servers");
     run(&[], "profile set test -X security.protocol=PLAINTEXT", true, "has no brokers");
     run(&[broker], "topic delete t --profile test", false, "has no brokers");
-    run(&[broker, test], "topic delete t", false, "has no brokers");
+    run(&[broker, test], "topic describe t", true, "has no brokers");
     run(&[], &format!("profile set test -b {}", reserve()), true, "saved");
-    run(&[broker, test], "topic delete t", false, "SORDINI_BROKER differs");
-    run(&[file, test], "topic delete t", false, "SORDINI_COMMAND_CONFIG differs");
+    run(&[broker, test], "topic describe t", true, "warning: SORDINI_BROKER overrides");
+    run(&[file, test], "topic describe t", true, "warning: SORDINI_COMMAND_CONFIG overrides");
     let delete = "schema delete t-value --permanent --yes";
     run(&[registry], &format!("{delete} --profile test"), false, "no schema registry");
-    run(&[registry, test], delete, false, "SORDINI_REGISTRY differs");
+    run(&[registry, test], "schema list", true, "warning: SORDINI_REGISTRY overrides");
+    let login = format!("-X sasl.username=a -X sasl.password=b --registry http://{}", reserve());
+    run(&[], &format!("profile set test {login}"), true, "saved");
+    run(&[broker, test], "topic delete t --timeout 0", false, "must not get its login");
+    run(&[registry, test], "schema list", true, "login is not sent");
+    run(&[file, test], "schema list", false, "no schema registry");
+    fs::write(home.join("login"), "sasl.username=c\nsasl.password=d\n").unwrap();
+    run(&[broker, (file.0, "login"), test], "schema list", false, "no schema registry");
+    // The profile's cluster confirms an address that the profile lacks.
+    let port = prod.broker.addr.port();
+    run(&[], &format!("profile set alias -b localhost:{port} {login}"), true, "saved");
+    run(&[broker, ("SORDINI_PROFILE", "alias")], "topic describe t", true, "overrides");
     // Variables that agree with the profile are no conflict.
     run(&[], &format!("profile set prod --command-config prod --registry {url}"), true, "saved");
     let all = [broker, file, registry, ("SORDINI_PROFILE", "prod")];
