@@ -79,7 +79,7 @@ pub fn run(args: &DiagnosticsArgs) -> Result<()> {
         let down = survey.nodes.iter().filter(|(_, node)| node.address.is_none());
         missing.extend(down.map(|(id, _)| format!("node {id} is down")));
         if survey.hidden_topics > 0 {
-            missing.extend(Visibility::Hidden(survey.hidden_topics).missing());
+            Visibility::Hidden(survey.hidden_topics).warn();
         }
         has_quorum = survey.controller.is_some();
         Ok(status::as_json(&survey))

@@ -2,9 +2,7 @@
 
 use crate::cli::BrokerArg;
 use crate::cluster::visibility::Visibility;
-use crate::output::{
-    Progress, complete, count, json_text, print, remark, size, story, table, visible,
-};
+use crate::output::{Progress, count, json_text, print, remark, size, story, table, visible};
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use serde_json::{Value, json};
@@ -93,11 +91,8 @@ pub fn run(args: &RecoverArgs) -> Result<()> {
         };
         print(&json_text(Value::from_iter(offline.iter().map(row))))?;
     }
-    if args.execute {
-        seen.warn();
-        return done;
-    }
-    done.and(complete(Vec::from_iter(seen.missing())))
+    seen.warn();
+    done
 }
 
 fn recover(

@@ -83,7 +83,7 @@ pub fn find(
     missing: &mut Vec<String>,
 ) -> Result<Vec<Open>> {
     if topics.is_empty() {
-        missing.extend(Visibility::of(cluster).missing());
+        Visibility::of(cluster).warn();
         for topic in describe_topics(cluster)? {
             // Each lookup would wait a moment for the topic's offline partitions.
             let (led, offline): (Vec<i32>, Vec<i32>) =

@@ -214,20 +214,20 @@ fn results_about_all_topics_say_that_some_are_hidden() {
     let shell = Shell { broker: Broker::start(dir.path(), &ACLS) };
     shell.ok("topic create salaries");
     let commands = [
-        ("transaction find-hanging", 3),
-        ("diagnostics -o -", 3),
-        ("cluster recover", 3),
-        ("cluster recover --execute", 0),
-        ("definitions export", 0),
-        ("cluster elect", 0),
-        ("cluster rebalance --dry-run", 0),
+        "transaction find-hanging",
+        "diagnostics -o -",
+        "cluster recover",
+        "cluster recover --execute",
+        "definitions export",
+        "cluster elect",
+        "cluster rebalance --dry-run",
     ];
-    for (words, _) in commands {
+    for words in commands {
         assert!(!expect(&shell, words, 0, "").contains("hidden by"), "{words}");
     }
     shell.ok("acl add alice read --topic salaries");
-    for (words, code) in commands {
-        expect(&shell, words, code, "1 topic hidden by ACLs");
+    for words in commands {
+        expect(&shell, words, 0, "1 topic hidden by ACLs");
     }
     expect(&shell, "cluster --json", 0, "\"hidden_topics\": 1");
 }
