@@ -56,6 +56,13 @@ fn a_deleted_users_tokens_are_listed_and_revoked_and_differing_keys_issue_none()
     let said = text(&deleted.stderr);
     assert!(said.contains(&format!("\n  {id} acts as alice")), "{said}");
     let revoke = "user delete alice --revoke-tokens";
+    cluster.ok(1, "user add ops", "secret\n");
+    cluster.ok(1, "acl add ops all --cluster", "");
+    let as_ops = format!("{revoke} -X sasl.username=ops -X sasl.password=secret");
+    until("the hidden token is reported", || {
+        let out = cluster.run(1, &as_ops, "");
+        !out.status.success() && text(&out.stderr).contains("tokens that ACLs hide")
+    });
     assert_eq!(cluster.ok(2, revoke, ""), format!("revoked the token {id} of alice\n"));
     assert!(text(&cluster.run(2, revoke, "").stderr).contains("there is no SCRAM user alice"));
 

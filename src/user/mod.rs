@@ -162,7 +162,10 @@ fn delete(args: &DeleteArgs) -> Result<()> {
         alter(&args.broker, AlterUserScramCredentialsRequest { deletions, ..Default::default() })?;
     }
     match args.revoke_tokens {
-        true => args.names.iter().try_for_each(|name| tokens::revoke(&mut cluster, name)),
+        true => {
+            let revoke = |name: &String| tokens::revoke(&mut cluster, name).err();
+            crate::output::combine_errors(args.names.iter().filter_map(revoke).collect())
+        }
         false => {
             tokens::warn(&mut cluster, &args.names);
             Ok(())

@@ -1,24 +1,41 @@
 //! The delegation tokens of a deleted user, which outlast its password.
 
 use crate::output::{count, print, story, visible};
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use sordini_client::time::rfc3339;
 use sordini_client::{Cluster, ErrorCode, check_code};
+use sordini_core::base::store_status::Tagged;
 use sordini_wire::message::describe_delegation_token::{
     DescribeDelegationTokenOwner, DescribeDelegationTokenRequest, DescribedDelegationToken,
 };
 use sordini_wire::message::expire_delegation_token::ExpireDelegationTokenRequest;
 
+const HIDDEN: &str = "can still log in with delegation tokens that ACLs hide; a super user must \
+                      repeat the command with --revoke-tokens";
+
 /// The unexpired tokens that a user owns or has requested.
-pub fn live(cluster: &mut Cluster, user: &str) -> Result<Vec<DescribedDelegationToken>> {
+pub struct Live {
+    tokens: Vec<DescribedDelegationToken>,
+    /// Whether ACLs hide others. Kafka and releases before 0.6.0 do not tell.
+    has_hidden: Option<bool>,
+}
+
+impl Live {
+    pub fn is_empty(&self) -> bool {
+        self.tokens.is_empty() && self.has_hidden != Some(true)
+    }
+}
+
+/// Asks the controller, since another node may lack the latest tokens, or the key.
+pub fn live(cluster: &mut Cluster, user: &str) -> Result<Live> {
     let owner = DescribeDelegationTokenOwner {
         principal_type: "User".into(),
         principal_name: user.into(),
         ..Default::default()
     };
     let request =
-        DescribeDelegationTokenRequest { owners: Some(vec![owner]), ..Default::default() };
-    let mut response = cluster.call(&request)?;
+        DescribeDelegationTokenRequest { owners: Some(vec![owner]), unknown_tags: ().to_tags() };
+    let mut response = cluster.call_controller(&request)?;
     let none = [ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED, ErrorCode::UNSUPPORTED_VERSION];
     if !none.contains(&ErrorCode(response.error_code)) {
         check_code(response.error_code, None, || "list delegation tokens".into())?;
@@ -27,15 +44,19 @@ pub fn live(cluster: &mut Cluster, user: &str) -> Result<Vec<DescribedDelegation
     response.tokens.retain(|token| {
         *token.principal_name == *user || *token.token_requester_principal_name == *user
     });
-    Ok(response.tokens)
+    Ok(Live { tokens: response.tokens, has_hidden: bool::from_tags(&response.unknown_tags) })
 }
 
 /// Lists the users' tokens on standard error.
 pub fn warn(cluster: &mut Cluster, users: &[String]) {
     for user in users {
         let tokens = match live(cluster, user) {
-            Ok(tokens) if tokens.is_empty() => continue,
-            Ok(tokens) => tokens,
+            Ok(live) if live.is_empty() => continue,
+            Ok(Live { has_hidden: Some(true), .. }) => {
+                eprintln!("warning: {} {HIDDEN}", visible(user));
+                continue;
+            }
+            Ok(live) => live.tokens,
             Err(error) => {
                 return eprintln!("warning: any delegation tokens stay valid: {}", story(&error));
             }
@@ -60,10 +81,10 @@ pub fn warn(cluster: &mut Cluster, users: &[String]) {
 
 /// Revokes a user's tokens.
 pub fn revoke(cluster: &mut Cluster, user: &str) -> Result<()> {
-    let tokens = live(cluster, user)?;
-    if tokens.is_empty() {
+    let Live { tokens, has_hidden } = live(cluster, user)?;
+    if has_hidden.is_none() {
         crate::output::warn(&format!(
-            "no token was revoked: {user} has none, or you lack DescribeTokens on that user"
+            "this covers only the tokens of {user} that you may describe"
         ));
     }
     for token in tokens {
@@ -79,7 +100,9 @@ pub fn revoke(cluster: &mut Cluster, user: &str) -> Result<()> {
             continue;
         }
         check_code(code, None, || format!("revoke the token {id}"))?;
-        print(&format!("revoked the token {id} of {}\n", visible(user)))?;
+        // A closed pipe must not spare the other tokens.
+        let _ = print(&format!("revoked the token {id} of {}\n", visible(user)));
     }
+    ensure!(has_hidden != Some(true), "{user} {HIDDEN}");
     Ok(())
 }

@@ -4,13 +4,15 @@
 //! 2: flexible. 3: each token's requester (KIP-373).
 //!
 //! A client sees the tokens that it owns, has requested or may renew, and those for which it has
-//! the ACL Describe on the token or DescribeTokens on the owner.
+//! the ACL Describe on the token or DescribeTokens on the owner. With Sordini's tagged field, one
+//! with a right on the cluster also learns whether the named users have further tokens.
 
 use super::{Stop, tokens};
-use crate::acl::{Kind, Operation};
+use crate::acl::{CLUSTER, Kind, Operation};
 use crate::auth::Principal;
 use crate::auth::delegation::Token;
 use crate::base::Call;
+use crate::base::store_status::Tagged;
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
 use sordini_btree::BTreeSet;
@@ -48,6 +50,17 @@ pub fn handle(
         !token.has_expired(ctx.now.wall) && named.as_ref().is_none_or(is_named) && is_visible()
     };
     response.tokens = node.metadata().tokens().values().filter(is_shown).map(describe).collect();
+    if let Some(named) = &named
+        && <()>::from_tags(&request.unknown_tags).is_some()
+        && rights.may_name(Kind::Cluster, CLUSTER)
+    {
+        let is_hidden = |token: &Token| {
+            [&token.owner, &token.requester].iter().any(|p| named.contains(&(&p.kind, &p.name)))
+                && !token.has_expired(ctx.now.wall)
+                && !is_shown(&token)
+        };
+        response.unknown_tags = node.metadata().tokens().values().any(is_hidden).to_tags();
+    }
     Ok(Served::now(response))
 }
 
