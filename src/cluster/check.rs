@@ -89,12 +89,20 @@ fn wait(args: &CheckArgs) -> Result<Issues> {
 }
 
 fn check(args: &CheckArgs) -> Result<Issues> {
-    let survey = survey::take(&args.broker, Configs::Read)?;
+    let (survey, is_current) = match args.can_stop {
+        Some(_) => survey::take_current(&args.broker, Configs::Read)?,
+        None => (survey::take(&args.broker, Configs::Read)?, false),
+    };
     let is_in_doubt = survey.controller.is_some() && !survey.counts_hidden_topics;
     let doubt = is_in_doubt.then(|| Issue::new("hidden_topics", visibility::UNKNOWN.into()));
     if let Some(target) = &args.can_stop {
         let problems = rules::stop(&survey, &target.nodes(&survey)?, args.allow_unavoidable);
-        return Ok(Issues { problems, warnings: Vec::from_iter(doubt) });
+        let mut warnings = Vec::from_iter(doubt);
+        if !is_current && problems.is_empty() {
+            let message = format!("the controller has not confirmed the view of {}", survey.source);
+            warnings.push(Issue::new("unconfirmed", message));
+        }
+        return Ok(Issues { problems, warnings });
     }
     let mut issues = match survey.controller {
         Some(_) => {

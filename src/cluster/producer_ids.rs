@@ -4,10 +4,11 @@
 //! producer with an old ID would have its first batches acknowledged as duplicates, and dropped.
 
 use crate::cli::BrokerArg;
-use crate::output::{Progress, print};
-use anyhow::{Context, Result};
+use crate::output::{Progress, print, warn};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
 use sordini_client::{Connection, check_code};
+use sordini_wire::message::describe_cluster::DescribeClusterRequest;
 use sordini_wire::message::init_producer_id::InitProducerIdRequest;
 
 /// Shown after the options.
@@ -33,8 +34,9 @@ pub struct SkipArgs {
 pub fn run(args: &SkipArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     let nodes: Vec<i32> = cluster.nodes()?.keys().copied().collect();
+    ensure!(!nodes.is_empty(), "the cluster lists no broker yet; try again");
     let mut progress = Progress::pieces(args.next as u64, "producer IDs");
-    for node in nodes {
+    for &node in &nodes {
         let mut next = 0;
         while next < args.next {
             let last = cluster
@@ -45,6 +47,17 @@ pub fn run(args: &SkipArgs) -> Result<()> {
         }
     }
     drop(progress);
+    // A broker that is only cut off keeps its block.
+    let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
+    let remedy = "unless it is stopped, repeat this once it is back";
+    match cluster.call(&request) {
+        Ok(all) if all.error_code == 0 => {
+            for id in all.brokers.iter().map(|b| b.broker_id).filter(|id| !nodes.contains(id)) {
+                warn(&format!("broker {id} was left out; {remedy}"));
+            }
+        }
+        _ => warn(&format!("a fenced broker would have been left out; {remedy}")),
+    }
     Ok(print(&format!("new producers get IDs from {} on\n", args.next))?)
 }
 

@@ -5,7 +5,7 @@ use super::operating::run_in;
 use crate::broker::Broker;
 use crate::certificates::{AUTHORIZER, path};
 use crate::cluster::PROGRAM;
-use crate::http::ask;
+use crate::http::{ask, exchange};
 use crate::metrics::HTTP;
 use crate::nodes::{Layout, together};
 use crate::ports::reserve;
@@ -154,7 +154,8 @@ fn the_default_profiles_login_goes_only_to_its_own_servers() {
 #[test]
 fn fewer_replicas_need_consent_and_a_lost_coordinator_is_reported_despite_acls() {
     let (dir, layout) = (scratch(), Layout::new(3));
-    let [broker, _second, third] = together([1, 2, 3], |id| layout.start(id, dir.path(), &ACLS));
+    let keys = [&ACLS[..], &HTTP, &["--http-rest", "--http-token", "secret-token"]].concat();
+    let [broker, _second, third] = together([1, 2, 3], |id| layout.start(id, dir.path(), &keys));
     let shell = Shell { broker };
     shell.ok("topic create t --partitions 1 --replicas 3");
     let start = "reassignment start t-0=2";
@@ -172,6 +173,15 @@ fn fewer_replicas_need_consent_and_a_lost_coordinator_is_reported_despite_acls()
         let out = shell.run("group list --timeout 1", "");
         out.status.code() == Some(3) && text(&out.stderr).contains("no coordinator for 1 of 2")
     });
+    let http = shell.broker.http.unwrap();
+    let get = |path: &str| {
+        exchange(http, &format!("GET {path}"), "Authorization: Bearer secret-token\r\n", "")
+    };
+    let clusters: Value = serde_json::from_str(&get("/v3/clusters").2).unwrap();
+    let id = clusters["data"][0]["cluster_id"].as_str().unwrap();
+    let (status, warnings, _) = get(&format!("/v3/clusters/{id}/consumer-groups"));
+    assert!(status == 200 && warnings.contains("may be incomplete"), "{status}: {warnings}");
+    expect(&shell, "cluster skip-producer-ids 10", 0, "broker 3 was left out");
 }
 
 #[test]

@@ -132,6 +132,29 @@ pub fn take(broker: &BrokerArg, configs: Configs) -> Result<Survey> {
     }
 }
 
+/// Like [`take`], but from the controller, since another node's ISRs may be stale. The flag is
+/// false if the controller is no broker, or cannot be reached.
+pub fn take_current(broker: &BrokerArg, configs: Configs) -> Result<(Survey, bool)> {
+    let first = take(broker, configs)?;
+    let address = first.controller.and_then(|id| first.nodes.get(&id)?.address.clone());
+    if address.as_ref() == Some(&first.source) {
+        return Ok((first, true));
+    }
+    let current = address.and_then(|text| {
+        let (host, port) = text.rsplit_once(':')?;
+        let address = Address { host: host.to_owned(), port: port.parse().ok()? };
+        Connection::open(&address, &first.security, PROBE_TIMEOUT).ok()?;
+        from_node(&address, &first.security, configs).ok()
+    });
+    Ok(match current.filter(|current| current.cluster_id == first.cluster_id) {
+        Some(current) => {
+            let is_current = current.controller == first.controller;
+            (current, is_current)
+        }
+        None => (first, false),
+    })
+}
+
 fn attempt(broker: &BrokerArg, configs: Configs) -> Result<Survey> {
     let mut cluster = broker.connect()?;
     let (entry, security) = (cluster.bootstrap_address().clone(), cluster.security().clone());

@@ -19,6 +19,10 @@ const NO_WAIT: Duration = Duration::ZERO;
 /// Lists the groups of consumers, and those that only commit offsets.
 pub(super) fn list(call: &Call<'_>) -> Response {
     let mut listed = read(call.caller, groups::list)?;
+    // That fails for a running broker, but does not notice an offline coordinator.
+    for why in read(call.caller, |cluster| groups::list_available(cluster, NO_WAIT))?.missing {
+        call.request.warn(format!("the list may be incomplete: {why}"));
+    }
     listed.retain(|(_, group)| matches!(&*group.protocol_type, "" | "consumer"));
     // Describe on the cluster lists all groups, but does not allow describing them.
     let names: Vec<&str> = listed.iter().map(|(_, group)| &*group.group_id).collect();
