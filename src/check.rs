@@ -70,24 +70,25 @@ pub fn run(args: &CheckArgs) -> Result<()> {
             "journal_commits": checked.groups, "journal_bytes": checked.journal_bytes,
         }));
     }
-    print(&text)?;
+    // A closed pipe counts as success, and must not hide the verdict.
+    let printed = print(&text);
     if damaged > 0 {
         bail!("{} in {}; see above", count(damaged as u64, "corrupt location"), dir.display());
     }
-    Ok(())
+    Ok(printed?)
 }
 
 fn backup_as_json(dir: &Path) -> Result<()> {
     let found = sordini_backup::cluster::check(&crate::backup::System::default(), dir)?;
     let problems = found.damage.iter().map(|what| json!({ "damage": true, "message": what }));
-    print(&json_text(json!({
+    let printed = print(&json_text(json!({
         "ok": found.damage.is_empty(), "problems": Vec::from_iter(problems),
         "cluster": found.cluster_id, "taken_ms": found.taken_ms, "partitions": found.partitions,
         "bytes": found.bytes,
-    })))?;
+    })));
     let damaged = count(found.damage.len() as u64, "corrupt location");
     ensure!(found.damage.is_empty(), "{damaged} in {}; see above", dir.display());
-    Ok(())
+    Ok(printed?)
 }
 
 /// A data directory of a stopped broker: holds off brokers for as long as the file lives.

@@ -65,16 +65,18 @@ pub fn run(args: &TrimArgs) -> Result<()> {
                           "new_start_offset": start, "end_offset": end }));
     }
     let headings = ["partition", "old start offset", "new start offset", "end offset"];
+    let mut printed: Result<()> = Ok(());
     if args.json || !rows.is_empty() {
         let total = count(total, "offset");
         let outcome = match args.execute {
             true => format!("trimmed {total} from {}", topic.name),
             false => format!("nothing was changed; add --execute to trim {total}"),
         };
-        listing(args.json, &headings, &rows)?;
-        remark(args.json, &format!("\n{outcome}\n"))?;
+        printed = listing(args.json, &headings, &rows).map_err(Into::into);
+        printed = printed.and(remark(args.json, &format!("\n{outcome}\n")));
     }
-    combine_errors(errors).and(complete(missing))
+    // A closed pipe counts as success, and must not hide a refusal.
+    combine_errors(errors).and(complete(missing)).and(printed)
 }
 
 /// Follows the options in `--help`.

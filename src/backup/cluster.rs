@@ -32,14 +32,14 @@ pub fn check(dir: &Path) -> Result<()> {
         .iter()
         .map(|what| format!("DAMAGE  {}\n", visible(&what.to_string())))
         .collect();
-    print(&format!(
+    let printed = print(&format!(
         "{text}{}: backup of cluster {} at {}, {} ({})\n",
         dir.display(),
         found.cluster_id,
         sordini_client::time::rfc3339(found.taken_ms),
         count(found.partitions, "partition"),
         size(found.bytes)
-    ))?;
+    ));
     ensure!(
         found.damage.is_empty(),
         "{} in {}; see above. Delete those files, and the next backup copies their partitions \
@@ -47,7 +47,7 @@ pub fn check(dir: &Path) -> Result<()> {
         count(found.damage.len() as u64, "corrupt location"),
         dir.display()
     );
-    Ok(())
+    Ok(printed?)
 }
 
 /// Marks the client's errors that are worth a retry.

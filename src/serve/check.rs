@@ -92,13 +92,14 @@ pub fn run(ConfigCommand::Check { file, overrides, json }: &ConfigCommand) -> Re
             }
         }
     }
-    print(&text)?;
+    let printed = print(&text);
     let refused = count(errors.len() as u64, "setting");
     ensure!(errors.is_empty(), "`sordini serve` would refuse {refused} in {}", file.display());
     if let Some(StoreReport { url, outcome }) = store {
         let found = outcome.with_context(|| format!("the object store {url} does not work"))?;
         print(&format!("\nobject store {url}: {found}\n"))?;
     }
+    printed?;
     Ok(())
 }
 

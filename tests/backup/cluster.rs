@@ -6,7 +6,7 @@ use crate::broker::Broker;
 use crate::certificates::AUTHORIZER;
 use crate::cluster::{PROGRAM, client};
 use crate::nodes::{Layout, together};
-use crate::process::{DEADLINE, until};
+use crate::process::{DEADLINE, signal, until};
 use crate::shell::{Shell, scratch, sordini, text};
 use crate::wire::Wire;
 use sordini_client::Cluster;
@@ -296,4 +296,41 @@ fn a_restore_takes_what_is_damaged_from_the_other_directory() {
         let bytes: Vec<u8> = logs.iter().flat_map(|log| fs::read(log).expect("read")).collect();
         assert!(bytes == fs::read(segment("3")).expect("read"), "{}", new.display());
     }
+}
+
+#[test]
+fn a_backup_that_deletions_outrun_exits_with_3_and_can_be_restored() {
+    let dir = scratch();
+    let [backup, restored] = ["backup", "restored"].map(|name| dir.path().join(name));
+    let shell = Shell::new(&dir.path().join("data"));
+    let line = "x".repeat(100_000) + "\n";
+    shell.ok("topic create t --partitions 1");
+    shell.fed("produce t", &line.repeat(130));
+    // The backup is throttled after its first fetch, which has a third of the records.
+    shell.ok("quota set --user ANONYMOUS consumer_byte_rate=300KiB");
+    let mut command = Command::new(PROGRAM);
+    command.arg("backup").arg(&backup).args(["-b", &shell.broker.addr.to_string()]);
+    let child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("started");
+    let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten().map(|e| e.path());
+    until("the first fetch", || entries(&backup).any(|log| entries(&log).next().is_some()));
+    signal(child.id(), "-STOP");
+    shell.fed("produce t", &"later\n".repeat(200));
+    shell.ok("topic trim t --before 125 --execute");
+    // After a quicker pass, it would move on to the new end offset.
+    thread::sleep(Duration::from_secs(2));
+    signal(child.id(), "-CONT");
+    let out = child.wait_with_output().expect("it ends");
+    let said = text(&out.stderr);
+    assert!(out.status.code() == Some(3) && said.contains("t-0 (offsets 0 to 124)"), "{said}");
+    let [from, to] = [&backup, &restored].map(|path| path.to_str().expect("UTF-8"));
+    assert!(sordini(["restore", from, "--data", to], "").status.success());
+    assert!(Shell::new(&restored).ok("consume t") == line.repeat(5));
+
+    // Damage fails a check whose output nobody reads.
+    for file in entries(&partition_dir(&backup, "t")) {
+        fs::write(file, "damaged").expect("written");
+    }
+    let closed = std::io::pipe().expect("a pipe").1;
+    let out = Command::new(PROGRAM).args(["check", from]).stdout(closed).output().expect("it ran");
+    assert!(text(&out.stderr).contains("corrupt location") && !out.status.success());
 }
