@@ -292,3 +292,13 @@ fn a_decoded_copy_keeps_the_protobuf_message() {
     shell.fed(&format!("produce copy --json {registry}"), &decoded);
     assert_eq!(shell.ok("consume copy"), stored.concat());
 }
+
+#[test]
+fn a_change_of_acls_does_not_lock_its_author_out_halfway() {
+    let dir = scratch();
+    let shell = Shell { broker: Broker::start(dir.path(), &ACLS) };
+    shell.ok("acl add ANONYMOUS describe,alter,create --cluster");
+    expect(&shell, "acl delete ANONYMOUS alter,create --cluster --yes", 0, "deleted 2 ACLs");
+    assert!(!shell.ok("acl list").contains("create"));
+    expect(&shell, "acl add ANONYMOUS alter --cluster", 1, "CLUSTER_AUTHORIZATION_FAILED");
+}

@@ -24,8 +24,10 @@ use sordini_wire::primitive::Str;
 
 /// The answer to a request.
 pub fn answer(admin: &mut Admin<'_>, request: &CreateAclsRequest) -> CreateAclsResponse {
+    // Only once, or the first entries could lock the client out of the others.
+    let permitted = permit(admin, Operation::Alter);
     let mut result = |asked: &AclCreation| {
-        let done = permit(admin, Operation::Alter).and_then(|()| create(admin, asked));
+        let done = permitted.clone().and_then(|()| create(admin, asked));
         AclCreationResult {
             error_code: done.as_ref().map_or_else(|why| why.code.0, |()| 0),
             error_message: Some(done.err().and_then(|why| why.text()).unwrap_or(Str::EMPTY)),

@@ -27,10 +27,13 @@ const COMPARISONS_MIN: usize = 50_000;
 /// The answer to a request.
 pub fn answer(admin: &mut Admin<'_>, request: &DeleteAclsRequest) -> DeleteAclsResponse {
     // A filter sees what was there before the request, and not what another one has left.
-    let is_permitted = permit(admin, Operation::Alter).is_ok();
-    let before: Vec<Acl> = admin.metadata().acls().iter().filter(|_| is_permitted).collect();
+    let permitted = permit(admin, Operation::Alter);
+    let before: Vec<Acl> = admin.metadata().acls().iter().filter(|_| permitted.is_ok()).collect();
     let mut index = Index::of(&before);
-    let mut result = |asked: &DeleteAclsFilter| match delete(admin, asked, &mut index) {
+    let mut apply = |asked: &DeleteAclsFilter| {
+        permitted.clone().and_then(|()| delete(admin, asked, &mut index))
+    };
+    let mut result = |asked: &DeleteAclsFilter| match apply(asked) {
         Ok(gone) => DeleteAclsFilterResult {
             error_message: None,
             matching_acls: gone.into_iter().map(matching).collect(),
@@ -84,7 +87,6 @@ fn delete<'a>(
     asked: &DeleteAclsFilter,
     index: &mut Index<'a>,
 ) -> Result<Vec<&'a Acl>, Refusal> {
-    permit(admin, Operation::Alter)?;
     let filter = Filter {
         kind: asked.resource_type_filter,
         name: asked.resource_name_filter.as_deref(),
