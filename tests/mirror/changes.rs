@@ -2,6 +2,7 @@
 
 use super::{SMALL, broker, has, pair};
 use crate::broker::Broker;
+use crate::certificates::AUTHORIZER;
 use crate::process::until;
 use crate::shell::{Shell, scratch};
 use sordini_client::{Producer, ProducerConfig, Record};
@@ -83,4 +84,20 @@ fn a_fence_of_reverse_that_is_lifted_by_hand_does_not_block_a_later_cut_over() {
     new.mirror(&old);
     new.ok("mirror stop old --yes");
     assert_eq!(new.records("orders").len(), 11);
+}
+
+#[test]
+fn copied_acls_that_may_reach_this_clusters_own_applications_are_reported() {
+    let dir = scratch();
+    let secured = ["--set", AUTHORIZER, "--set", "super.users=User:ANONYMOUS"];
+    let (old, new) = pair(dir.path(), [&secured, &secured]);
+    old.ok("acl add alice read --group *");
+    old.ok("acl add bob write --transactional-id pay");
+    new.ok("mirror start old");
+    until("the ACLs", || new.ok("acl list").contains("bob"));
+    assert!(!new.ok("mirror describe").contains("own groups"));
+    new.ok("topic create own");
+    new.ok("mirror start old");
+    until("the note", || new.ok("mirror describe").contains("own groups"));
+    has(&new.ok("mirror describe"), &["User:alice", "User:bob"]);
 }

@@ -22,6 +22,8 @@ const OPENING: &str = "it counts as a part of a fence";
 const OUTSIDE: &str = "it reaches beyond this mirror's topics: add it here if you need it";
 const NARROWED: &str = "it reaches beyond this mirror's topics, and was copied only for them";
 const TOO_WIDE: &str = "copied earlier, it also reaches other topics here: review it";
+const SHARED: &str = "it was copied, and also applies to this cluster's own groups or \
+                      transactional IDs with such a name: review it";
 const KEPT: &str = "the source has removed it, but it stays after a cut-over: review it";
 const LAST: &str = "the source has removed it, but without it allow.everyone.if.no.acl.found \
                     would open a copy: replace or delete it here";
@@ -74,6 +76,7 @@ impl Comparison {
         self.add(&copyable, &inside, &mut changes);
         self.remove(&mut changes);
         self.note_flaws(&mut changes);
+        self.note_shared(&mut changes);
         changes
     }
 
@@ -189,6 +192,25 @@ impl Comparison {
         for acl in Vec::from_iter(last.cloned()) {
             changes.removed.remove(&acl);
             changes.note(&acl, LAST);
+        }
+    }
+
+    /// The metadata does not say whose a group or transactional ID is, so their entries cannot be
+    /// narrowed. A cluster with other topics has applications that may use the same names.
+    fn note_shared(&self, changes: &mut Changes) {
+        if self.scope.foreign.0.is_empty() {
+            return;
+        }
+        let copied = self.owned.iter().filter(|acl| self.local.contains(*acl));
+        let shared = copied.chain(&changes.added).filter(|acl| {
+            matches!(acl.pattern.kind, Kind::Group | Kind::TransactionalId)
+                && !changes.removed.contains(*acl)
+        });
+        let mut shared = Vec::from_iter(shared.cloned());
+        // Only the first few are named, so the widest come first.
+        shared.sort_by_key(|acl| acl.pattern.prefix().map_or(usize::MAX, str::len));
+        for acl in &shared {
+            changes.note(acl, SHARED);
         }
     }
 
