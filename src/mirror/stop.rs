@@ -259,7 +259,8 @@ fn losses(forced: &[&TopicStatus]) -> String {
     let headings =
         ["partition", "ends at", "offsets missing", "may also lack", "transactions aborted"];
     format!(
-        "{}A transaction from that time may be torn: committed in some partitions, and aborted or \
+        "{}Missing offsets are as of the last fetch; the source may have taken more since.\n\
+         A transaction from that time may be torn: committed in some partitions, and aborted or \
          missing in others.\nGroups may repeat what they had consumed since the last copy of their \
          offsets.\n",
         table(&headings, &rows)

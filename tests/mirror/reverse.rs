@@ -3,10 +3,12 @@
 use super::{SMALL, broker, has, pair};
 use crate::broker::Broker;
 use crate::certificates::AUTHORIZER;
-use crate::process::until;
+use crate::process::{DEADLINE, until};
 use crate::shell::{Shell, scratch, text};
+use crate::tiers;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::process::Command;
 
 /// A release without mirrors is reversed to as Kafka is.
 const LIKE_KAFKA: [&str; 4] = ["--set", "feature.level.max=3", "--set", AUTHORIZER];
@@ -34,6 +36,55 @@ fn a_topic_moves_there_and_back_twice_with_its_offsets_and_its_group() {
     has(&from.ok("mirror reverse old --yes"), &["it is a copy already"]);
     assert_eq!(to.records("orders").len(), 40);
     has(&to.refused("mirror unfence orders"), &["not fenced, but a copy"]);
+}
+
+#[test]
+fn a_copy_that_cannot_be_compared_with_its_source_is_reported() {
+    let dir = scratch();
+    let options = tiers::options(&format!("file://{}", dir.path().join("store").display()));
+    std::fs::create_dir(dir.path().join("store")).expect("a directory");
+    let options = Vec::from_iter(options.iter().map(String::as_str));
+    let old = Shell { broker: Broker::start(&dir.path().join("old"), &options) };
+    let new = broker(dir.path(), "new", &[]);
+    old.ok(tiers::CREATE);
+    old.put("history", 0..3);
+    tiers::await_offload(|words| old.ok(words));
+    new.mirror(&old);
+    assert!(!new.ok("mirror stop old --yes").contains("may differ"));
+    new.put("history", 3..5);
+    new.ok("mirror reverse old --yes");
+    old.await_copy(&new, "history");
+    let note = "topic history: it may differ from the source";
+    until("the note", || old.ok("mirror describe").contains(note));
+    has(&old.ok("mirror stop old --force --dry-run"), &[note]);
+}
+
+#[test]
+fn a_record_that_took_the_offset_of_a_lost_marker_is_saved() {
+    let dir = scratch();
+    let (old, new) = (broker(dir.path(), "old", &[]), broker(dir.path(), "new", &[]));
+    old.ok("topic create orders --partitions 1");
+    let (mut cluster, transaction) = old.open_transaction("orders");
+    let address = old.broker.addr.to_string();
+    let start =
+        |name: &str| Shell { broker: Broker::start_at(&address, &dir.path().join(name), &SMALL) };
+    old.broker.kill();
+    let copied = Command::new("cp").args(["-R", "old", "earlier"]).current_dir(dir.path()).status();
+    assert!(copied.expect("cp runs").success());
+    let old = start("old");
+    cluster.with_retries(DEADLINE, |cluster| transaction.commit(cluster)).expect("it commits");
+    until("the marker", || old.records("orders").len() == 1);
+    new.mirror(&old);
+    new.await_copy(&old, "orders");
+    old.broker.kill();
+    new.ok("mirror stop old --force --yes");
+
+    let old = start("earlier");
+    old.put("orders", 1..3);
+    cluster.with_retries(DEADLINE, |cluster| transaction.commit(cluster)).expect("it commits");
+    until("the marker", || old.records("orders").len() == 3);
+    new.ok("mirror reverse old --yes");
+    assert_eq!(values(&old.records("orders.diverged")), ["v1", "v2"].into());
 }
 
 #[test]

@@ -85,8 +85,8 @@ pub(super) struct Copier {
     pub gate: Offset,
     /// Whether it holds nothing but gaps.
     is_blank: bool,
-    /// Whether it has reported that it had nothing to compare.
-    has_warned: bool,
+    /// Whether it has continued without a comparison. A later one does not cover those records.
+    pub is_uncompared: bool,
     suspicion: Option<(Cause, Mono)>,
     pub failure: Option<Failure>,
     pub retry_at: Mono,
@@ -115,7 +115,7 @@ impl Copier {
             marks: VecDeque::new(),
             gate: Offset(0),
             is_blank: partition.end() == partition.log_start(),
-            has_warned: false,
+            is_uncompared: false,
             suspicion: None,
             failure: None,
             retry_at: Mono::default(),
@@ -293,7 +293,7 @@ impl Copier {
                 if self.is_verified()
                     && partition.log_start() < partition.end()
                     && let Some(mirror) = self.entry(env).map(|entry| entry.mirror.clone())
-                    && !std::mem::replace(&mut self.has_warned, true)
+                    && !std::mem::replace(&mut self.is_uncompared, true)
                 {
                     let what = format!(
                         "{}-{} is not compared with its source, since its last records here are \

@@ -5,14 +5,19 @@ use super::fetcher::Fetcher;
 use super::keyring::Keyring;
 use super::offsets::OffsetCopier;
 use super::port::Source;
-use crate::base::mirror::Final;
 use crate::base::mirror::messages::{MirrorReport, PartitionRow, TopicReport};
+use crate::base::mirror::{Final, Note};
 use crate::metadata::TopicId;
 use crate::partition::Partition;
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 
 /// The most producers of a topic in a report.
 const PRODUCERS_MAX: usize = 32;
+/// The most uncompared topics in a report.
+const UNCOMPARED_MAX: usize = 100;
+const UNCOMPARED: &str = "it may differ from the source, since its last records here were \
+                          offloaded or unreadable when they had to be compared. If the source has \
+                          lost records, delete it here to copy it afresh";
 
 pub(super) fn of_mirror(
     env: &Env<'_, '_>,
@@ -21,11 +26,16 @@ pub(super) fn of_mirror(
     offsets: &OffsetCopier,
     keyring: &Keyring,
 ) -> MirrorReport {
+    let mut report = offsets.report(env.now());
+    let uncompared = fetcher.copiers.values().filter(|copier| copier.is_uncompared);
+    let names = uncompared.filter_map(|copier| Some(copier.partition(env)?.name.to_string()));
+    let names = BTreeSet::from_iter(names).into_iter().take(UNCOMPARED_MAX);
+    report.not_copied.extend(names.map(|name| Note::new("topic", &name, UNCOMPARED)));
     MirrorReport {
         name: source.name.clone(),
         credentials: source.mirror.credentials.filter(|id| keyring.has_stored(*id)),
         is_busy: fetcher.take_is_busy(env.now()),
-        ..offsets.report(env.now())
+        ..report
     }
 }
 

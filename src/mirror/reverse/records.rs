@@ -147,6 +147,8 @@ pub struct Comparison {
     pub differs: bool,
     /// Whether one has a record that the other lacks.
     pub is_uneven: bool,
+    /// The first record after the last equal one that only the old cluster has.
+    pub unmatched: Option<i64>,
 }
 
 impl Twins {
@@ -166,9 +168,14 @@ impl Twins {
             )?;
             self.there.read(&mut pair.there, window, Isolation::ReadUncommitted, |record| {
                 match ours.remove(&record.offset) {
-                    Some(own) if own == self.fingerprint(record) => found.equal += 1,
+                    Some(own) if own == self.fingerprint(record) => {
+                        (found.equal, found.unmatched) = (found.equal + 1, None);
+                    }
                     Some(_) => found.differs = true,
-                    None => found.is_uneven = true,
+                    None => {
+                        found.is_uneven = true;
+                        found.unmatched.get_or_insert(record.offset);
+                    }
                 }
                 Ok(())
             })?;

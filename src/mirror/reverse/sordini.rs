@@ -220,7 +220,9 @@ fn choose(pair: &mut Pair, status: &TopicStatus, twins: Twins, is_fenced: bool) 
         let from =
             if is_prefix { (last.stable as i64).clamp(has.start, has.end) } else { has.start };
         can_go_on &= is_prefix && from == has.end;
-        ranges.push(from..has.end);
+        // A marker or gap here does not prove that the record at its offset was ever copied.
+        let unmatched = tail.unmatched.filter(|_| !is_untouched);
+        ranges.push(unmatched.map_or(from, |offset| offset.min(from))..has.end);
     }
     // The broker would refuse too, but only after the fence and the new mirror.
     let topic = &status.topic;
