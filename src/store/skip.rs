@@ -71,6 +71,9 @@ pub fn run(args: &SkipArgs) -> Result<()> {
     if let Some(detail) = &loss {
         session.say(&format!("{}\n", visible(detail)))?;
     }
+    // The reply has no field for them.
+    let has_remnants = loss.is_some_and(|detail| detail.contains("which a skip keeps"));
+    let except = if has_remnants { ", except those that older chunks have" } else { "" };
     let plan = json!({ "key": key, "topic": topic, "partition": partition, "lost": is_lost,
                        "start_offset": range.from, "end_offset": range.to, "bytes": range.bytes,
                        "max_timestamp": range.max_timestamp });
@@ -86,7 +89,7 @@ pub fn run(args: &SkipArgs) -> Result<()> {
              Check `sordini store status`, or add --force"
         );
         let offsets = count(range.to - range.from, "offset");
-        if !args.confirm.to(&format!("give up the records at {offsets} for good"))? {
+        if !args.confirm.to(&format!("give up the records at {offsets} for good{except}"))? {
             return Ok(false);
         }
         ensure!(
@@ -97,7 +100,7 @@ pub fn run(args: &SkipArgs) -> Result<()> {
         session.run(command(Some(key.clone()))).map(|_| true)
     };
     let outcome = execute();
-    session.finish(plan, outcome, &format!("skipped {what}"))
+    session.finish(plan, outcome, &format!("skipped {what}{except}"))
 }
 
 /// What the controller reports about a lost chunk.

@@ -65,8 +65,10 @@ fn a_skip_keeps_what_an_old_copy_of_the_bucket_has() {
         let status = shell.ok("store status");
         status.contains("older chunks have 3 of its offsets") && status.contains("offsets 9 to 9")
     });
-    shell.ok("store skip history --offset 1 --yes");
-    shell.ok("store skip history --offset 9 --yes");
+    let said = shell.ok("store skip history --offset 1 --yes");
+    assert!(said.contains("skipped offsets 1 to 8 of history-0, except those"), "{said}");
+    let said = shell.ok("store skip history --offset 9 --yes");
+    assert!(said.contains("skipped offsets 9 to 9 of history-0\n"), "{said}");
     shell.fed(PRODUCE, &records(10..11));
     assert_eq!(shell.ok(CONSUME), lines(0..4) + "10\n");
     shell.ok("cluster check --wait 60");
