@@ -265,6 +265,12 @@ impl<'a> Reader<'a> {
             // Retention or a truncation has moved the log past the reader.
             Some((_, error)) if error_code(&error) == Some(ErrorCode::OFFSET_OUT_OF_RANGE) => {
                 let start = self.offset(place, EARLIEST)?;
+                if start > self.cursors[place].next {
+                    crate::output::warn(&format!(
+                        "{}-{} now begins at offset {start}; earlier records count as expired",
+                        at.0, at.1
+                    ));
+                }
                 self.cursors[place].rewind(start);
                 Ok(())
             }
