@@ -4,7 +4,7 @@ use super::job::Session;
 use super::survey;
 use crate::cli::BrokerArg;
 use crate::confirm::Confirm;
-use crate::output::{count, table, visible};
+use crate::output::{count, table, visible, warn};
 use anyhow::{Result, bail};
 use clap::Args;
 use serde_json::json;
@@ -52,6 +52,12 @@ pub fn run(args: &CleanArgs) -> Result<()> {
     })?;
     if more > 0 {
         session.say(&format!("{} more must wait for a later run\n", count(more, "object")))?;
+    }
+    if !chunks.is_empty() {
+        warn(
+            "left-over chunks may have the only copy of records that a restore, `store skip` or \
+             `store move --accept-data-loss` has given up",
+        );
     }
     let chunks = chunks.iter().map(|(topic, number)| json!({ "topic": topic, "objects": number }));
     let plan = json!({ "objects": total, "recovery_points": points, "tails": tails,
