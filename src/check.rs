@@ -70,7 +70,7 @@ pub fn run(args: &CheckArgs) -> Result<()> {
             "journal_commits": checked.groups, "journal_bytes": checked.journal_bytes,
         }));
     }
-    // A closed pipe counts as success, and must not hide the verdict.
+    // A failed write must not hide the verdict.
     let printed = print(&text);
     if damaged > 0 {
         bail!("{} in {}; see above", count(damaged as u64, "corrupt location"), dir.display());

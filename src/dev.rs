@@ -73,7 +73,7 @@ pub fn run(args: &DevArgs) -> Result<()> {
     let (servers, data) = (cluster.bootstrap_servers(), cluster.data_dir().display());
     let stays = if args.data.is_some() { "" } else { ", which goes at the end" };
     let line = format!("sordini is listening on {servers} (data in {data}{stays}){page}\n");
-    crate::output::print(&line)?;
+    crate::output::print_or_stop(&line)?;
     runtime.block_on(async {
         while cluster.nodes().iter().all(Broker::is_running) {
             tokio::select! {

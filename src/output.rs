@@ -145,8 +145,17 @@ pub fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
     text
 }
 
-/// Writes to standard output.
+/// Writes to standard output. If its reader has left, the command still finishes its work and
+/// exits with its real result.
 pub fn print(text: &str) -> Result<(), OutputError> {
+    match print_or_stop(text) {
+        Err(OutputError(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        printed => printed,
+    }
+}
+
+/// The same for a command that has no purpose without a reader; see [`reader_left`].
+pub fn print_or_stop(text: &str) -> Result<(), OutputError> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes())?;
     Ok(out.flush()?)

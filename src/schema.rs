@@ -221,7 +221,7 @@ fn check(args: &FileArgs) -> Result<()> {
         false => reasons.iter().map(|reason| visible(&cell(reason)) + "\n").collect(),
     };
     let printed = args.common.print(json!({ "ok": is_compatible, "reasons": reasons }), &text);
-    // First, since a closed pipe would end the program with exit code 0.
+    // A failed write must not hide the verdict.
     ensure!(is_compatible, "the schema is not compatible with {}", args.subject);
     printed
 }

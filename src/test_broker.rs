@@ -141,7 +141,7 @@ async fn serve_attached(token: Option<String>) -> Result<()> {
 async fn serve(server: TestServer, ready: &str) -> Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
-    crate::output::print(ready)?;
+    crate::output::print_or_stop(ready)?;
     tokio::select! {
         served = server.serve() => Ok(served?),
         _ = interrupt.recv() => Ok(()),

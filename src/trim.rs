@@ -75,7 +75,7 @@ pub fn run(args: &TrimArgs) -> Result<()> {
         printed = listing(args.json, &headings, &rows).map_err(Into::into);
         printed = printed.and(remark(args.json, &format!("\n{outcome}\n")));
     }
-    // A closed pipe counts as success, and must not hide a refusal.
+    // A failed write must not hide a refusal.
     combine_errors(errors).and(complete(missing)).and(printed)
 }
 

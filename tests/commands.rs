@@ -229,6 +229,24 @@ fn a_reader_that_leaves_is_no_error() {
 }
 
 #[test]
+fn a_command_whose_reader_has_left_still_acts() {
+    let dir = scratch();
+    let shell = Shell::new(dir.path());
+    shell.ok("topic create first");
+    shell.ok("topic create second");
+    let (reader, writer) = std::io::pipe().expect("a pipe");
+    drop(reader);
+    let status = Command::new(env!("CARGO_BIN_EXE_sordini"))
+        .args(["topic", "delete", "first", "missing", "second"])
+        .args(["--broker", &shell.broker.addr.to_string()])
+        .stdout(writer)
+        .stderr(Stdio::null())
+        .status();
+    assert_eq!(status.expect("it ends").code(), Some(1), "one of the topics does not exist");
+    assert!(!shell.ok("topic list").contains("second"));
+}
+
+#[test]
 fn a_bench_measures_beside_the_limits_and_leaves_nothing_behind() {
     let dir = scratch();
     let shell = Shell::new(&dir.path().join("data"));

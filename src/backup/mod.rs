@@ -63,7 +63,7 @@ pub fn run(args: &BackupArgs) -> Result<()> {
         dir.display(),
         began.elapsed().as_secs_f64()
     ));
-    // A closed pipe counts as success, and must not hide this.
+    // A failed write must not hide this.
     complete(missing)?;
     Ok(printed?)
 }

@@ -63,7 +63,7 @@ pub fn run(args: &CheckArgs) -> Result<()> {
         (false, true) => format!("{passed}\n"),
         (false, false) => text("", &problems),
     });
-    // First, since a closed pipe would end the program with exit code 0.
+    // A failed write must not hide the verdict.
     ensure!(problems.is_empty(), "{failed}: {}", count(problems.len() as u64, "problem"));
     Ok(printed?)
 }

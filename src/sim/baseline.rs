@@ -3,7 +3,7 @@
 use super::swarm::Workers;
 use super::{SWARM, Seeds, Verdict, failed, jobs, scenario};
 use crate::interrupt;
-use crate::output::{count, print, table};
+use crate::output::{count, print_or_stop as print, table};
 use anyhow::{Context, Result, ensure};
 use clap::{ArgGroup, Args};
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@
 //! event that differs is printed as both saw it.
 
 use super::{DeterminismArgs, SWARM, Verdict, planted, quoted, repeat, scenario};
-use crate::output::print;
+use crate::output::print_or_stop as print;
 use anyhow::{Context, Result, ensure};
 use std::io::{BufRead, BufReader, Lines};
 use std::path::Path;

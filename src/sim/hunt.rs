@@ -5,7 +5,7 @@
 
 use super::{Seeds, Verdict, duration, subject};
 use crate::cpu;
-use crate::output::print;
+use crate::output::print_or_stop as print;
 use anyhow::{Context, Result};
 use clap::Args;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! `sordini sim list`: the tables of the simulator, with the parameters of each row.
 
 use super::{ListArgs, Seeds, Verdict};
-use crate::output::{Progress, print, table};
+use crate::output::{Progress, print_or_stop as print, table};
 use anyhow::{Result, bail};
 use sordini_sim::check::{AVAILABLE, CHECKS, CONVERGED, COSTS, OF_THE_RUN, Wanted};
 use sordini_sim::cost::{BOUNDS, Bound};

@@ -24,7 +24,7 @@ mod summary;
 mod swarm;
 
 use crate::interrupt;
-use crate::output::print;
+use crate::output::print_or_stop as print;
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
 use sordini_sim::scenario::{Scenario, draw};

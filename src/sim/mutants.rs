@@ -6,7 +6,7 @@
 
 use super::hunt::{Kill, hunt};
 use super::{MutantsArgs, SWARM, Verdict, evidence, scenario};
-use crate::output::{print, table};
+use crate::output::{print_or_stop as print, table};
 use anyhow::{Context, Result, ensure};
 use sordini_mutant::{MUTANTS, Mutant, NONDETERMINISM};
 use sordini_sim::progress::NO_HANG;

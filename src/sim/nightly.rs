@@ -10,7 +10,7 @@ use super::{
     DeterminismArgs, NightlyArgs, RunArgs, SWARM, Seeds, SwarmArgs, Verdict, determinism, swarm,
 };
 use crate::interrupt;
-use crate::output::print;
+use crate::output::print_or_stop as print;
 use anyhow::Result;
 use sordini_sim::fault::FAULTS;
 use sordini_sim::run::Report;

@@ -7,7 +7,7 @@ mod story;
 
 use super::{ReplayArgs, Verdict};
 use crate::build;
-use crate::output::print;
+use crate::output::print_or_stop as print;
 use anyhow::{Context, Result, ensure};
 use sordini_core::Shard;
 use sordini_core::seam::source::{SourceOp, SourceRequest};

@@ -2,7 +2,7 @@
 
 use super::summary::Summary;
 use super::{ReplayArgs, Verdict, image, on, repeat, subject};
-use crate::output::print;
+use crate::output::print_or_stop as print;
 use anyhow::{Result, ensure};
 use sordini_sim::explain::html;
 use sordini_sim::progress::NO_HANG;

@@ -2,7 +2,7 @@
 
 use super::{INTERRUPTED, Seeds, Verdict};
 use crate::interrupt;
-use crate::output::{Progress, print};
+use crate::output::{Progress, print_or_stop as print};
 use anyhow::{Result, anyhow};
 use clap::Args;
 use rustix::time::{ClockId, clock_gettime};

@@ -4,7 +4,7 @@ use super::summary::Summary;
 use super::swarm::Workers;
 use super::{RunArgs, Seeds, Verdict, image, on, scenario};
 use crate::interrupt;
-use crate::output::{count, print};
+use crate::output::{count, print_or_stop as print};
 use anyhow::{Context, Result, ensure};
 use sordini_sim::run::Report;
 use std::path::{Path, PathBuf};

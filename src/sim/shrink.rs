@@ -3,7 +3,7 @@
 //! The scenario goes to standard output, ready for `scenarios/regressions`; how far it is, to standard error.
 
 use super::{ShrinkArgs, Verdict, subject};
-use crate::output::print;
+use crate::output::print_or_stop as print;
 use anyhow::Result;
 use sordini_sim::run::{Watch, run as run_one};
 use sordini_sim::scenario::Scenario;

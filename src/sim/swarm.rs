@@ -3,7 +3,7 @@
 use super::summary::Summary;
 use super::{INTERRUPTED, SWARM, Seeds, SwarmArgs, Verdict, repeat};
 use crate::interrupt;
-use crate::output::{Progress, print};
+use crate::output::{Progress, print_or_stop as print};
 use anyhow::{Result, bail};
 use sordini_sim::run::{Outcome, Report, Watch, run as run_one, words};
 use sordini_sim::scenario::{FIRST_CLUSTER, Scenario, draw};

@@ -100,7 +100,7 @@ pub fn revoke(cluster: &mut Cluster, user: &str) -> Result<()> {
             continue;
         }
         check_code(code, None, || format!("revoke the token {id}"))?;
-        // A closed pipe must not spare the other tokens.
+        // A failed write must not spare the other tokens.
         let _ = print(&format!("revoked the token {id} of {}\n", visible(user)));
     }
     ensure!(has_hidden != Some(true), "{user} {HIDDEN}");

@@ -132,7 +132,7 @@ pub fn run(args: &WatchArgs) -> Result<()> {
         }
     }
     let page = write_page(&page::render(&report, &entry.to_string()));
-    // A closed pipe must not hide the verdict.
+    // A failed write must not hide the verdict.
     let printed = args.json.then(|| print(&json_text(report.to_json())));
 
     let kept = match &stages[..] {
