@@ -307,6 +307,9 @@ impl Poll {
         data: &PartitionData,
     ) -> Result<Outcome, Failure> {
         let position = self.positions.get_mut(&part).expect("it was asked for");
+        // The request went to the leader of one partition, which may only follow the others.
+        let may_be_follower =
+            asked.is_stale_fetch || ctx.ledger.reads_nearby && self.polled != Some(part);
         let view = match wire::brought(data, part, wire::by_value)? {
             Ok(view) => view,
             Err(56) if ctx.ledger.is_damaged(Place { part, offset: *position }) => {
@@ -324,7 +327,7 @@ impl Poll {
                 return Ok(Outcome::Unknown(UNKNOWN_EPOCH));
             }
             // A follower may learn of a deletion first.
-            Err(1) if asked.is_stale_fetch && *position < ctx.ledger.start_max(part) => {
+            Err(1) if may_be_follower && *position < ctx.ledger.start_max(part) => {
                 return Ok(Outcome::Unknown(1));
             }
             // Deleted meanwhile.
