@@ -4,7 +4,7 @@ pub mod review;
 
 use crate::cli::BrokerArg;
 use crate::confirm::Confirm;
-use crate::output::{combine_errors, count, json_text, print, table, visible};
+use crate::output::{combine_errors, count, json_text, print, remark, table, visible};
 use anyhow::{Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
@@ -94,6 +94,9 @@ pub struct DeleteArgs {
     host: Option<String>,
     #[command(flatten)]
     confirm: Confirm,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     broker: BrokerArg,
 }
@@ -388,12 +391,20 @@ impl DeleteArgs {
             return Ok(true);
         }
         for entry in &entries {
-            print(&format!("would delete: {}\n", visible(&entry.row().join(" "))))?;
+            remark(self.json, &format!("would delete: {}\n", visible(&entry.row().join(" "))))?;
         }
-        print(&format!("would delete {}\n", count(entries.len() as u64, "ACL")))?;
+        remark(self.json, &format!("would delete {}\n", count(entries.len() as u64, "ACL")))?;
+        if is_dry_run && self.json {
+            print(&deletion_json(&entries, false))?;
+        }
         self.confirm
             .to(&format!("delete {} too, which can give access", count(denying, "deny ACL")))
     }
+}
+
+fn deletion_json(entries: &[Entry], is_executed: bool) -> String {
+    let acls = Vec::from_iter(entries.iter().map(Acl::of));
+    json_text(json!({ "acls": acls, "executed": is_executed }))
 }
 
 fn delete(args: &DeleteArgs) -> Result<()> {
@@ -429,14 +440,15 @@ fn delete(args: &DeleteArgs) -> Result<()> {
         return Ok(());
     }
     let answer = cluster.call_controller(&request)?;
-    let mut gone = 0;
+    let mut gone = Vec::new();
     for result in answer.filter_results {
         check_code(result.error_code, result.error_message.as_deref(), || "delete ACLs".into())?;
         for acl in result.matching_acls {
             let names = (acl.resource_type, acl.resource_name, acl.pattern_type);
             let numbers = (acl.operation, acl.permission_type);
-            let said = entry((acl.principal, acl.host), names, numbers)?.row().join(" ");
-            print(&format!("deleted: {}\n", visible(&said)))?;
+            let deleted = entry((acl.principal, acl.host), names, numbers)?;
+            let said = deleted.row().join(" ");
+            remark(args.json, &format!("deleted: {}\n", visible(&said)))?;
             if !args.deny && allows(acl.permission_type) == Some(false) {
                 eprintln!(
                     "sordini: warning: deleted the deny ACL \"{}\", which can give access; --allow \
@@ -444,10 +456,13 @@ fn delete(args: &DeleteArgs) -> Result<()> {
                     visible(&said)
                 );
             }
-            gone += 1;
+            gone.push(deleted);
         }
     }
-    Ok(print(&format!("deleted {}\n", count(gone, "ACL")))?)
+    if args.json {
+        return Ok(print(&deletion_json(&gone, true))?);
+    }
+    Ok(print(&format!("deleted {}\n", count(gone.len() as u64, "ACL")))?)
 }
 
 const ADD_EXAMPLES: &str = "Examples:

@@ -128,4 +128,11 @@ fn deny_entries_are_not_deleted_silently() {
         assert!(text(&out.stdout).ends_with("deleted 1 ACL\n"), "{more}");
         assert_eq!(text(&out.stderr).contains("can give access"), warns, "{more}");
     }
+    shell.ok("acl add app read --topic t");
+    let json = |line: &str| serde_json::from_str::<serde_json::Value>(&shell.ok(line)).unwrap();
+    let acls = json("acl list --json");
+    for (more, executed) in [(" --dry-run", false), ("", true)] {
+        let expected = serde_json::json!({ "acls": acls, "executed": executed });
+        assert_eq!(json(&format!("acl delete app --json{more}")), expected);
+    }
 }
