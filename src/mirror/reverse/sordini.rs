@@ -312,6 +312,9 @@ fn carry_out(pair: &mut Pair, args: &ReverseArgs, back: &Back, plan: &Plan<'_>) 
         ends.ends = status.finals.iter().map(|last| last.end).collect();
         ends
     }));
+    // This creates __consumer_offsets. The mirror's first survey would too, but an immediate
+    // cut-over ends the surveys. After a failure here, `mirror stop` reports the missing offsets.
+    let _ = pair.there.cluster.coordinator(&back.name.as_str().into());
     for some in adopted.chunks(TOPICS_MAX) {
         pair.there.run(&MirrorCommand::Adopt { name: back.name.clone(), topics: some.to_vec() })?;
     }
