@@ -17,6 +17,8 @@ use crate::world::audit::{CLOSED, PATIENCE};
 use crate::world::auditor::{only, require};
 use crate::world::{Actor, Death, Kind, World};
 use sordini_core::metadata::Metadata;
+use sordini_core::metadata::Resource;
+use sordini_core::metadata::settings::DELETION_PROTECTION;
 use sordini_core::partition::Partition;
 use sordini_log::LogId;
 use sordini_raft::consensus::Configuration;
@@ -85,7 +87,12 @@ impl World {
             let is_led =
                 self.leader(p.log).is_some_and(|l| !self.scenario.cluster || l.id != node.id);
             let is_listed = node.shard.node().metadata().partition_at(p.place()).is_some();
+            let is_protected = self.nodes.iter().any(|node| {
+                let configs = node.shard.node().metadata().configs(&Resource::topic(&p.name));
+                configs.get(DELETION_PROTECTION).is_some_and(|value| value == "true")
+            });
             p.config.cleanup_delete
+                && !is_protected
                 && !p.is_tiered()
                 && is_listed
                 && (is_led || !p.replicated.is_shared())
