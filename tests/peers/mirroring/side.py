@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 import confluent_kafka as kafka
 from confluent_kafka import admin
 from kafka.admin import KafkaAdminClient
+from kafka.errors import KafkaError
 from soak.security import Security
 
 from .steps import PATIENCE, CheckError, expect, until
@@ -206,9 +207,11 @@ class Side:
             consumer.commit(offsets=list(offsets), asynchronous=False)
 
     def committed(self, group: str) -> dict[Partition, int]:
-        asked = [kafka.ConsumerGroupTopicPartitions(group)]
-        [found] = results(self.admin.list_consumer_group_offsets(asked, request_timeout=60))
-        return {(p.topic, p.partition): p.offset for p in found.topic_partitions}
+        """Not by librdkafka's admin client, which crashes while the coordinator moves."""
+        try:
+            return {partition: offset for partition, (offset, _) in self.commits(group).items()}
+        except KafkaError as error:
+            raise CheckError(str(error)) from error
 
     def commits(self, group: str) -> dict[Partition, tuple[int, str]]:
         """Offsets with their metadata, past whose end confluent-kafka 2.16 reads."""
