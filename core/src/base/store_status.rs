@@ -7,7 +7,7 @@
 mod codec;
 
 pub use codec::Tagged;
-pub(crate) use codec::{enums, numbered, structs};
+pub(crate) use codec::{enums, numbered, put_fields, structs, take_fields};
 
 /// The number of the tagged field, far above those that Kafka assigns.
 pub const STORE_TAG: u32 = 21_332;

@@ -27,7 +27,7 @@ structs! {
 
 fn tags(kind: u8, value: &impl Tagged) -> UnknownTags {
     let (mut tags, mut out) = (UnknownTags::default(), vec![kind]);
-    value.put(&mut out);
+    out.extend(value.to_extended());
     tags.insert(BALANCE_TAG, out.into());
     tags
 }
@@ -54,12 +54,12 @@ impl BalanceRequest {
 
     /// None if the field is absent or malformed.
     pub fn from_tags(tags: &UnknownTags) -> Option<BalanceRequest> {
-        let (kind, mut rest) = field(tags).filter(|(_, rest)| rest.len() <= Self::BYTES_MAX)?;
+        let (kind, rest) = field(tags).filter(|(_, rest)| rest.len() <= Self::BYTES_MAX)?;
         Some(match kind {
             0 => BalanceRequest::Status,
             1 => BalanceRequest::History,
-            2 => BalanceRequest::Explain(Tagged::take(&mut rest)?),
-            3 => BalanceRequest::Poll { job: Tagged::take(&mut rest)? },
+            2 => BalanceRequest::Explain(Tagged::from_extended(rest)?),
+            3 => BalanceRequest::Poll { job: Tagged::from_extended(rest)? },
             _ => return None,
         })
     }
@@ -78,13 +78,13 @@ impl BalanceReply {
 
     /// None if the field is absent or malformed.
     pub fn from_tags(tags: &UnknownTags) -> Option<BalanceReply> {
-        let (kind, mut rest) = field(tags)?;
+        let (kind, rest) = field(tags)?;
         Some(match kind {
-            0 => BalanceReply::Status(Tagged::take(&mut rest)?),
-            1 => BalanceReply::History(Tagged::take(&mut rest)?),
-            2 => BalanceReply::Plan(Tagged::take(&mut rest)?),
+            0 => BalanceReply::Status(Tagged::from_extended(rest)?),
+            1 => BalanceReply::History(Tagged::from_extended(rest)?),
+            2 => BalanceReply::Plan(Tagged::from_extended(rest)?),
             3 => {
-                let (job, done, total): (u64, u64, u64) = Tagged::take(&mut rest)?;
+                let (job, done, total): (u64, u64, u64) = Tagged::from_extended(rest)?;
                 BalanceReply::Working { job, done, total }
             }
             _ => return None,

@@ -83,16 +83,15 @@ enums! {
 
 /// The tagged fields of a message that carries `value` under [`MIRROR_TAG`].
 pub fn to_tags(value: &impl Tagged) -> UnknownTags {
-    let (mut tags, mut out) = (UnknownTags::default(), Vec::new());
-    value.put(&mut out);
-    tags.insert(MIRROR_TAG, out.into());
+    let mut tags = UnknownTags::default();
+    tags.insert(MIRROR_TAG, value.to_extended().into());
     tags
 }
 
 /// None if that field is absent or malformed.
 pub fn from_tags<T: Tagged>(tags: &UnknownTags) -> Option<T> {
     let field = tags.as_slice().iter().find(|field| field.tag == MIRROR_TAG)?;
-    T::take(&mut &field.data[..])
+    T::from_extended(&field.data)
 }
 
 /// The field [`CREDENTIALS_TAG`], as a slice of its request.

@@ -9,11 +9,11 @@ pub(super) const KIND: u8 = 121;
 
 pub(super) fn put(out: &mut BytesMut, message: &MirrorMessage) {
     let mut bytes = vec![KIND];
-    Tagged::put(message, &mut bytes);
+    bytes.extend(message.to_extended());
     out.put_slice(&EXTENSION);
     out.put_slice(&bytes);
 }
 
 pub(super) fn read(bytes: &mut Bytes) -> Option<MirrorMessage> {
-    Tagged::take(&mut &std::mem::take(bytes)[..])
+    Tagged::from_extended(&std::mem::take(bytes))
 }
