@@ -1,5 +1,6 @@
 //! Definitions that every layer uses, and that depend on nothing else in this crate.
 
+mod backoff;
 pub mod balance;
 mod condition;
 pub(crate) mod episodes;
@@ -7,6 +8,7 @@ pub(crate) mod identity;
 mod ids;
 pub mod mirror;
 mod need;
+mod outstanding;
 mod readiness;
 mod record;
 pub(crate) mod replica_set;
@@ -14,9 +16,11 @@ pub mod rows;
 pub(crate) mod scan;
 pub mod store_status;
 
+pub(crate) use backoff::Backoff;
 pub use condition::Condition;
 pub use identity::{DirectoryId, Incarnation};
 pub use ids::{Call, ConnId, ListenerId, RequestId};
 pub use need::{Need, Needs, Scarce, Stop};
+pub(crate) use outstanding::Outstanding;
 pub use readiness::Readiness;
 pub use record::Record;
