@@ -6,6 +6,7 @@ use super::fate::{self, RACK_SELECTOR, Verdict};
 use super::group_coordinator::GroupSettings;
 use super::listener::Secret;
 use super::listener::{ListenerConfig, SaslConfig};
+use super::mirror::MirrorSettings;
 use super::remote::RemoteSettings;
 use super::share::ShareSettings;
 use super::streams::StreamsSettings;
@@ -105,6 +106,8 @@ pub struct BrokerConfig {
     pub read_threads: Option<u32>,
     /// `machine.nodes`.
     pub machine_nodes: u32,
+    /// `mirror.*`.
+    pub mirror: MirrorSettings,
     /// `memory.budget.bytes`; none leaves the choice to the program.
     pub memory_budget_bytes: Option<u64>,
     /// `log.retention.check.interval.ms`: how often old segments are looked for.
@@ -359,6 +362,7 @@ impl BrokerConfig {
             network_threads: value("num.network.threads").map(|_| small("num.network.threads")),
             read_threads: value("num.disk.read.threads").map(|_| small("num.disk.read.threads")),
             machine_nodes: small("machine.nodes"),
+            mirror: MirrorSettings::read(number),
             memory_budget_bytes: value(MEMORY_BUDGET).map(|_| number(MEMORY_BUDGET) as u64),
             retention_check_ms: number("log.retention.check.interval.ms") as u64,
             producer_check_ms,

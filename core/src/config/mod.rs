@@ -15,6 +15,7 @@ pub mod group_coordinator;
 mod key_index;
 pub mod listener;
 pub mod lookup;
+pub mod mirror;
 pub mod remote;
 pub(crate) mod resolved;
 pub mod share;

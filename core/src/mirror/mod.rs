@@ -18,6 +18,7 @@ mod locator;
 mod offsets;
 mod port;
 mod report;
+mod timing;
 mod view;
 
 pub(crate) use env::Env;

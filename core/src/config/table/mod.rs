@@ -263,6 +263,7 @@ impl Row {
             || matches!(self.name, "deletion.protection" | "internal.segment.bytes")
             || matches!(self.name, "machine.nodes" | "num.disk.read.threads")
             || self.name.starts_with("journal.")
+            || self.name.starts_with("mirror.")
             || self.name.starts_with("rest.")
             || self.name.starts_with("remote.log.recovery.")
             || self.name == "remote.log.storage.instance.metadata.enable"
