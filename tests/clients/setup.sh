@@ -30,15 +30,17 @@ if ! cmp -s "$here/package.json" "$dir/node/installed.json"; then
     npm install --prefix "$dir/node" --silent --no-audit --no-fund >&2
     cp "$here/package.json" "$dir/node/installed.json"
 fi
-# 3.37 needs Node.js 22.
-azurite=3.35.0
-if [[ ! -e $dir/azurite/installed-$azurite ]]; then
-    echo "installing Azurite into $dir/azurite" >&2
-    mkdir -p "$dir/azurite"
-    npm install --prefix "$dir/azurite" --silent --no-audit --no-fund --ignore-scripts \
-        --save-exact azurite@$azurite >&2
-    touch "$dir/azurite/installed-$azurite"
-fi
+from_npm() { # DIRECTORY PACKAGE VERSION
+    [[ -e $dir/$1/installed-$3 ]] && return
+    echo "installing $2 into $dir/$1" >&2
+    mkdir -p "$dir/$1"
+    npm install --prefix "$dir/$1" --silent --no-audit --no-fund --ignore-scripts \
+        --save-exact "$2@$3" >&2
+    touch "$dir/$1/installed-$3"
+}
+# Azurite 3.37 and oidc-provider 9 need Node.js 22.
+from_npm azurite azurite 3.35.0
+from_npm oidc oidc-provider 8.8.1
 if ! cmp -s "$here/java/pom.xml" "$dir/java/installed.xml"; then
     echo "installing Kafka's own client into $dir/java" >&2
     mvn -q -B -f "$here/java/pom.xml" dependency:copy-dependencies -DoutputDirectory="$dir/java" >&2

@@ -15,6 +15,7 @@ mod groups;
 mod java;
 mod monitoring;
 mod orders;
+mod provider;
 mod queues;
 mod record;
 mod report;
