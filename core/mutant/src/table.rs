@@ -956,6 +956,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "any log that takes a proposal for its commit",
     },
     Mutant {
+        id: "U10",
+        change: "a request is forwarded without its sender's groups",
+        known_from: "any envelope that carries only the principal's name",
+    },
+    Mutant {
         id: "V01",
         change: "the balancer ignores running moves",
         known_from: "redpanda#29241, #5839",
