@@ -1100,6 +1100,51 @@ pub const MUTANTS: &[Mutant] = &[
         change: "a consumer's leader epoch is looked up among the copy's own",
         known_from: "Sordini 9c382412",
     },
+    Mutant {
+        id: "Z01",
+        change: "a copy that stands still keeps its slot",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z02",
+        change: "repairs queue behind an operator's reassignments",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z03",
+        change: "a disk is not relieved while another replica is down",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z04",
+        change: "a disk is not relieved of a replica that is being rebuilt",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z05",
+        change: "uploaded segments make no room for a repair",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z06",
+        change: "a copy reserves growth beyond its topic's retention",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z07",
+        change: "a replaced node stays empty after its return",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z08",
+        change: "a small copy takes as much of a node's slots as a large one",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z09",
+        change: "a copy that stands still is not reported",
+        known_from: "Sordini 9c382412",
+    },
 ];
 
 impl Mutant {

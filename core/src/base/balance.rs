@@ -162,13 +162,23 @@ named! {
         Budget "budget",
         /// No permitted move would help.
         NoGain "no_gain",
+        /// A copy makes no progress, and no throttle explains that.
+        Stalled "stalled",
+        /// A copy cannot pass corrupt records of its leader.
+        Corrupt "corrupt",
+        /// A replica on a running node is not in the ISR.
+        Lagging "lagging",
+        /// The mode or a pause forbids a repair that is due.
+        Suspended "suspended",
     }
 }
 
 impl Obstacle {
-    /// Whether it stays until an operator acts, and is no choice of theirs.
+    /// Whether it stays until an operator acts. Of their own choices, only one that holds up a
+    /// repair counts.
     pub fn needs_operator(self) -> bool {
         self <= Obstacle::NoRack
+            || matches!(self, Obstacle::Stalled | Obstacle::Corrupt | Obstacle::Suspended)
     }
 }
 
@@ -213,6 +223,10 @@ pub struct WhatIf {
     pub add: Vec<String>,
     /// Whether to plan all goals, whatever the mode.
     pub all_goals: bool,
+    /// Whether to even out the counts of replicas and preferred leaders, instead of the load.
+    pub by_count: bool,
+    /// Whether to list up to [`Plan::LONG_MOVES_MAX`] moves.
+    pub is_long: bool,
 }
 
 impl WhatIf {
@@ -338,7 +352,7 @@ pub struct Plan {
     pub is_executed: bool,
     /// The reassignments in progress; at most [`Plan::MOVES_MAX`].
     pub running: Vec<Move>,
-    /// The next ones, in order; at most [`Plan::MOVES_MAX`].
+    /// The next ones, in order; at most [`Plan::MOVES_MAX`], unless `is_long`.
     pub moves: Vec<Move>,
     /// How many more moves the plan has.
     pub omitted: u64,
@@ -350,11 +364,15 @@ pub struct Plan {
     /// The nodes before and after `moves`.
     pub before: Vec<NodeLoad>,
     pub after: Vec<NodeLoad>,
+    /// Repeats [`WhatIf::is_long`]. An earlier release ignores that and [`WhatIf::by_count`].
+    pub is_long: bool,
 }
 
 impl Plan {
     /// See `moves`.
     pub const MOVES_MAX: usize = 1000;
+    /// The most `moves` with [`WhatIf::is_long`].
+    pub const LONG_MOVES_MAX: usize = 10_000;
 }
 
 /// An entry of the history: a move, or a change of a node's marks.

@@ -6,10 +6,13 @@ use crate::base::store_status::{Tagged, numbered, structs};
 use bytes::Buf;
 use sordini_wire::table::UnknownTags;
 
-numbered!(Mode, Goal, Reason, Mark, Obstacle);
+numbered!(Mode, Goal, Reason, Mark);
+numbered!(Obstacle {
+    Stalled => Outrun, Corrupt => NoLeader, Lagging => Unsettled, Suspended => Disabled
+});
 
 structs! {
-    WhatIf { without, add, all_goals }
+    WhatIf { without, add, all_goals; by_count, is_long }
     BalanceStatus {
         controller, mode, is_paused, disk_max_percent, nodes, running, planned, blocked,
         moves_begun, bytes_begun
@@ -21,7 +24,10 @@ structs! {
     NodeMark { mark, is_in_effect, detail }
     Move { topic, partition, from, to, reason, bytes, duration_ms, detail }
     Blocked { goal, obstacle, node, partition, count, detail }
-    Plan { mode, is_paused, is_executed, running, moves, omitted, bytes, blocked, vote, before, after }
+    Plan {
+        mode, is_paused, is_executed, running, moves, omitted, bytes, blocked, vote, before, after;
+        is_long
+    }
     Event { at_ms, moved, marked }
 }
 

@@ -273,6 +273,7 @@ impl View<'_> {
             vote: self.next_vote().map(|(from, to)| (from.0, to.0)),
             before: loads(&outcome.before),
             after: loads(&outcome.after),
+            is_long: false,
         }
     }
 

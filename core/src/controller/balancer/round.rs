@@ -72,6 +72,7 @@ impl View<'_> {
                 is_steady: mutant!(V03, is_steady, is_steady && !seen.has_been_down),
                 is_unfit: marks.trouble.is_some() || verdict.down_ms >= Some(config.watch_ms()),
                 disk: self.balancer.term.reports.disk(id),
+                ..Node::default()
             }
         };
         verdicts.iter().map(node).collect()

@@ -59,6 +59,42 @@ pub(super) fn obstacle(
     };
     let space = "Free space, add a node, or raise balance.disk.max.percent";
     match (goal, obstacle) {
+        (_, Obstacle::Stalled) => format!(
+            "the copy to node {id} makes no progress. Check its disk, its log and its link to the \
+             leader, or reassign the partition"
+        ),
+        (_, Obstacle::Corrupt) => {
+            "the copy cannot pass corrupt records. Start a node with an intact replica, or give \
+             the records up as the leader's log says"
+                .into()
+        }
+        (_, Obstacle::Lagging) => format!(
+            "the replica on node {id} is not in sync. If `sordini topic describe` shows no \
+             progress, check that node's disk and links"
+        ),
+        (_, Obstacle::Suspended) if config.is_paused => format!(
+            "node {id} is not replaced during the pause. Run `sordini cluster balance resume`"
+        ),
+        (_, Obstacle::Suspended) if config.lost_after_ms().is_none() => {
+            format!("node {id} is not replaced, since dead.broker.replacement.ms is -1. {force}")
+        }
+        (_, Obstacle::Suspended) => format!(
+            "node {id} is not replaced with balance.mode={}. Set it to repair, or run `sordini \
+             cluster decommission {id}`",
+            config.mode.name()
+        ),
+        (Goal::Replication, Obstacle::NoSpace) if node.is_none() => format!(
+            "another replica for replication.factor would fill any node above {limit} %. {space}"
+        ),
+        (Goal::Replication, Obstacle::Waiting) if node.is_none() => {
+            "no node can take another replica for replication.factor. Start, uncordon or add one"
+                .into()
+        }
+        (Goal::DiskSpace, Obstacle::Waiting) => format!(
+            "node {id} is over {limit} % full, and waits for running moves, or for a node with \
+             room to be healthy for {}",
+            duration(config.cooldown_ms)
+        ),
         (Goal::Replication, Obstacle::NoNode) => format!(
             "no node can take the replicas of node {id}, since the others have one already, or are \
              down, marked or cordoned. Start, uncordon or add a node"

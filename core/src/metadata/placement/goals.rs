@@ -54,8 +54,17 @@ pub struct Node {
     /// Whether it is closed only because its previous data directory is still needed. It may then
     /// take a lost node's place beside other replicas.
     pub takes_repairs: bool,
+    /// Whether it is closed, but may take what a decommission or a replication factor requires if
+    /// no open node can.
+    pub is_last_resort: bool,
+    /// Whether it cannot use the object store.
+    pub lacks_store: bool,
+    /// Whether it has ever been marked, so that repairs may have emptied it.
+    pub was_marked: bool,
     /// None without a current report.
     pub disk: Option<Disk>,
+    /// In place of a disk: the bytes up to the ordinary limit, and up to that for repairs.
+    pub room: Option<[i128; 2]>,
 }
 
 /// What is known of a partition, apart from its nodes.
