@@ -18,7 +18,7 @@ mod properties;
 pub use properties::SourceProperties;
 pub use sordini_core::base::mirror::{
     Cause, Failure, Fence, Final, MirrorCommand, MirrorOverview, MirrorReply, MirrorStatus, Note,
-    Phase, PlannedTopic, TopicEnds, TopicStatus, Without,
+    Phase, PlannedTopic, Severity, TopicEnds, TopicStatus, Without,
 };
 
 use crate::{BrokerError, Cluster, ErrorCode, check_code};
@@ -82,12 +82,12 @@ fn operation(command: &MirrorCommand) -> String {
     use MirrorCommand::*;
     match command {
         Create { name, .. } => format!("create the mirror {name}"),
-        Update { name, .. } => format!("update the mirror {name}"),
+        Update { name, .. } | Omit { name, .. } => format!("update the mirror {name}"),
         Delete { name } => format!("delete the mirror {name}"),
         Start { name, .. } => format!("start the mirror {name}"),
         Pause { name, .. } => format!("pause the mirror {name}"),
         Resume { name, .. } => format!("resume the mirror {name}"),
-        Stop { name, .. } => format!("stop the mirror {name}"),
+        Stop { name, .. } | AssumeOpen { name } => format!("stop the mirror {name}"),
         Release { name, .. } | Adopt { name, .. } => format!("reverse the mirror {name}"),
         Fence { .. } => "fence the topics".into(),
         Unfence { .. } => "lift the fence".into(),

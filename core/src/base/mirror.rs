@@ -88,6 +88,16 @@ pub enum MirrorCommand {
         name: String,
         topics: Vec<TopicEnds>,
     },
+    /// Replaces what a mirror leaves out. What it has copied stays.
+    Omit {
+        name: String,
+        without: Without,
+    },
+    /// The operator vouches that the source has `allow.everyone.if.no.acl.found=true`, which Kafka
+    /// does not reveal. See [`Fence::FirstAcl`]. It holds until the controller changes.
+    AssumeOpen {
+        name: String,
+    },
 }
 
 /// The result of a [`MirrorCommand`]. A refusal is the error message of the response.
@@ -395,8 +405,10 @@ pub struct MirrorStatus {
     /// For how long neither cluster took writes in the last cut-over.
     pub pause_ms: Option<u64>,
     pub topics: Vec<TopicStatus>,
-    /// What was not copied, at most some hundred items.
+    /// What was not copied, and warnings. Long lists are cut short.
     pub not_copied: Vec<Note>,
+    /// How many topics match, but have no copy or lack partitions. Not all may have a note.
+    pub missing_topics: u32,
 }
 
 /// A topic of a mirror.
@@ -443,19 +455,53 @@ impl TopicStatus {
     }
 }
 
-/// Something of the source that was not copied.
+/// What a [`Note`] means for a migration.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Severity {
+    /// It is not copied, but no record or offset depends on it. Older releases send no other.
+    #[default]
+    Omitted,
+    /// It needs a review.
+    Warning,
+    /// The copy is incomplete without this topic or group.
+    Missing,
+}
+
+impl Severity {
+    const ALL: [Severity; 3] = [Severity::Omitted, Severity::Warning, Severity::Missing];
+}
+
+/// Something of the source that was not copied, or a warning.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub struct Note {
-    /// `topic`, `config`, `acl`, `quota`, `user` or `group`.
+    /// `topic`, `config`, `acl`, `quota`, `user`, `group` or `source`.
     pub kind: String,
     /// The topic's name for the first two. Empty if it is about all of its kind.
     pub name: String,
     pub why: String,
+    pub severity: Severity,
 }
 
 impl Note {
     pub(crate) fn new(kind: &str, name: &str, why: impl Into<String>) -> Note {
-        Note { kind: kind.into(), name: name.into(), why: why.into() }
+        Note { kind: kind.into(), name: name.into(), why: why.into(), severity: Severity::Omitted }
+    }
+
+    pub(crate) fn warning(kind: &str, name: &str, why: impl Into<String>) -> Note {
+        Note { severity: Severity::Warning, ..Note::new(kind, name, why) }
+    }
+
+    pub(crate) fn missing(kind: &str, name: &str, why: impl Into<String>) -> Note {
+        Note { severity: Severity::Missing, ..Note::new(kind, name, why) }
+    }
+}
+
+impl MirrorStatus {
+    /// The notes on each `topic` or `group` without which the copy is incomplete.
+    pub fn missing<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a Note> {
+        let notes = self.not_copied.iter();
+        notes.filter(move |note| note.severity == Severity::Missing && note.kind == kind)
     }
 }

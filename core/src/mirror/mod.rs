@@ -160,6 +160,7 @@ impl Mirrors {
             MirrorMessage::Ends { ends } => {
                 self.all.values_mut().for_each(|one| one.offsets.on_ends(env.now(), &ends));
             }
+            MirrorMessage::Synced { .. } => {}
             MirrorMessage::WantCredentials { id } => self.keyring.send(env, from, id),
         }
     }

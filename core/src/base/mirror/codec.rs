@@ -4,7 +4,7 @@ use super::messages::{CopiedEnd, MirrorMessage, MirrorReport, NodeReport};
 use super::messages::{PartitionRow, TopicReport};
 use super::{CREDENTIALS_TAG, Cause, Failure, Fence, Final, MIRROR_TAG, MirrorCommand};
 use super::{MirrorOverview, MirrorReply, MirrorStatus, Note, Phase, PlannedTopic};
-use super::{TopicEnds, TopicStatus, Without};
+use super::{Severity, TopicEnds, TopicStatus, Without};
 use crate::base::store_status::{Tagged, enums, numbered, structs};
 use bytes::{Buf, Bytes};
 use sordini_wire::table::UnknownTags;
@@ -21,7 +21,7 @@ impl Tagged for [u8; 16] {
     }
 }
 
-numbered!(Phase, Fence, Cause);
+numbered!(Phase, Severity, Fence, Cause);
 
 structs! {
     Without { offsets, acls, quotas, schemas }
@@ -29,12 +29,12 @@ structs! {
     TopicEnds { topic, id, ends }
     Failure { partition, cause, end, at }
     Final { end, stable, aborted, source_end, lag_ms }
-    Note { kind, name, why }
+    Note { kind, name, why; severity }
     MirrorOverview { mirrors, fenced }
     MirrorStatus {
         name, source, cluster_id, is_sordini, has_credentials, lacking_credentials, patterns,
         without, throttle_bytes, is_paused, problem, survey_age_ms, offsets_age_ms,
-        has_final_offsets, stop_progress, stop_error, pause_ms, topics, not_copied
+        has_final_offsets, stop_progress, stop_error, pause_ms, topics, not_copied; missing_topics
     }
     TopicStatus {
         topic, id, phase, since_ms, partitions, lag_ms, behind, copied, is_first_copy, failures,
@@ -65,6 +65,8 @@ enums! {
         8 Unfence { topics, by, attempt }
         9 Release { name, patterns }
         10 Adopt { name, topics }
+        11 Omit { name, without }
+        12 AssumeOpen { name }
     }
     MirrorReply {
         0 Done { topics }
@@ -78,6 +80,7 @@ enums! {
         2 WantEnds { logs }
         3 Ends { ends }
         4 WantCredentials { id }
+        5 Synced { ages_ms }
     }
 }
 

@@ -16,6 +16,9 @@ pub enum MirrorMessage {
     Ends { ends: Vec<CopiedEnd> },
     /// Whoever has these credentials sends them.
     WantCredentials { id: u64 },
+    /// From the controller, from feature level 5: how long ago all running copies of each mirror
+    /// had what their source had.
+    Synced { ages_ms: Vec<(String, u64)> },
 }
 
 /// The partitions that a node leads, and its coordinators.

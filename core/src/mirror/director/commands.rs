@@ -55,6 +55,15 @@ impl Director {
                 let changed = env.propose(|admin| update(admin, &name, source, throttle_bytes, id));
                 (name, changed)
             }
+            Omit { name, without } => {
+                let changed = env.propose(|admin| omit(admin, &name, without));
+                (name, changed)
+            }
+            AssumeOpen { name } => {
+                find(env.controller.proposed(), &name)?;
+                self.duties.entry(name).or_default().cutover.fencer.is_source_open = true;
+                return Ok(MirrorReply::Done { topics: Vec::new() });
+            }
             Delete { name } => (String::new(), env.propose(|admin| delete(admin, &name))),
             Start { name, patterns } => {
                 let changed = env.propose(|admin| start(admin, &name, patterns));
@@ -163,6 +172,11 @@ fn update(
     }
     mirror.throttle_bytes = throttle_bytes.unwrap_or(mirror.throttle_bytes);
     mirror.credentials = credentials.or(mirror.credentials);
+    put_all(admin, vec![of_mirror(name, mirror)]).map(|()| Vec::new())
+}
+
+fn omit(admin: &mut Admin<'_>, name: &str, without: Without) -> Changed {
+    let mirror = Mirror { without, ..find(admin.metadata(), name)? };
     put_all(admin, vec![of_mirror(name, mirror)]).map(|()| Vec::new())
 }
 

@@ -79,6 +79,8 @@ pub(super) struct Fencer {
     pub lifted: Vec<Target>,
     /// The attempt that is known to have changed nothing on the source.
     pub untouched: Option<u64>,
+    /// Whether the operator has said that everyone may use the source's topics without ACLs.
+    pub is_source_open: bool,
 }
 
 impl Fencer {
@@ -102,9 +104,10 @@ impl Fencer {
         }
         self.line.abandon(env.port);
         self.locator.abandon(env.port);
-        let untouched = self.untouched;
+        let Fencer { untouched, is_source_open, .. } = *self;
         let locator = std::mem::take(&mut self.locator);
-        *self = Fencer { wanted, unwanted, untouched, locator, ..Fencer::default() };
+        *self =
+            Fencer { wanted, unwanted, untouched, is_source_open, locator, ..Fencer::default() };
     }
 
     /// # Errors
@@ -311,7 +314,8 @@ impl Fencer {
         for Target { name, source_id, fence, .. } in self.targets() {
             let denied = Absence::Error(ErrorCode::TOPIC_AUTHORIZATION_FAILED.0);
             let is_locked_out = view.topic(name, *source_id).is_err_and(|why| why == denied);
-            let has_opening = *fence == Fence::FirstAcl && (self.is_lifting || is_locked_out);
+            let has_opening = *fence == Fence::FirstAcl
+                && (self.is_lifting || is_locked_out || self.is_source_open);
             for acl in [OPENING, FENCE].into_iter().filter(|acl| has_opening || *acl == FENCE) {
                 let wanted = if self.is_lifting { 0 } else { brokers.len() };
                 changes.extend((count(name, acl) != wanted).then(|| (name.as_str().into(), acl)));

@@ -122,6 +122,7 @@ impl Director {
             pause_ms: mirror.pause_ms,
             topics,
             not_copied: notes.into_iter().collect(),
+            missing_topics: 0,
         }
     }
 
