@@ -2,12 +2,11 @@
 //!
 //! It has its own RNG stream and comes late in a scenario, so it changes no other draw of a seed.
 
-use super::draw::{own, write_fault};
+use super::draft::{Draft, Keys, keys, own, set};
 use super::shape::Shape;
 use super::{BadInput, Params};
 use crate::chance::{Chance, Entity, Purpose};
 use crate::platter::FileSystem;
-use std::fmt::Write;
 
 /// The faults that are drawn here, and not with the others.
 pub(super) const DRAWN_HERE: &[&str] =
@@ -40,33 +39,30 @@ impl FileSystems {
 
 /// A third of the runs get some of: names that ignore case, topic names at their limits, other
 /// programs' files, failing clean-ups, no inodes, and a small disk.
-pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
+pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
     let chance = &mut Chance::of(seed, Entity::World, Purpose::FileSystem);
     if !chance.odds(1, 3) {
         return;
     }
     let (span_s, nodes) = (shape.span_s, *chance.pick(&[0, 1, shape.nodes]));
-    let _ = writeln!(out, "[disk]\ncase_insensitive_nodes = {nodes}\nreclaims = true");
+    set!(draft.disk, case_insensitive_nodes = nodes, reclaims = true);
     if chance.odds(1, 2) {
-        *out += "[[load]]\nkind = \"recreate\"\nrate = \"30/s\"\ntimeout = \"500ms\"\n\
-                 backoff = \"20ms\"\nedge_names = true\n";
-        let _ = writeln!(out, "names = {}", chance.pick(&[2, 3, 5]));
+        let own = keys!(edge_names = true, names = chance.pick(&[2, 3, 5]));
+        draft.load("recreate", own.and(keys!(rate = "30/s", timeout = "500ms", backoff = "20ms")));
         // So that the audit sees whether the caches of deleted logs were released.
-        if !out.contains("cache_age_ms_max") {
-            *out = out.replacen("[storage]\n", "[storage]\ncache_age_ms_max = 1000\n", 1);
-        }
+        draft.storage.fill(keys!(cache_age_ms_max = 1000));
     }
     for kind in DRAWN_HERE {
         if chance.odds(1, 3) {
             let (times, own) = (1 + chance.below(2 + shape.nodes), own(chance, kind));
             let mend = *chance.pick(&["20ms..500ms", "100ms..3s"]);
-            write_fault(out, kind, times, (0, span_s), mend, &own);
+            draft.fault(kind, times, (0, span_s), mend, own);
         }
     }
     if chance.odds(1, 6) {
         // A small disk, which fills up and is enlarged later.
-        let own = format!("left = {}\n", chance.pick(&[100_000, 400_000, 2_000_000]));
+        let own = keys!(left = chance.pick(&[100_000, 400_000, 2_000_000]));
         let mend = format!("{}ms..{}ms", span_s * 300, span_s * 600);
-        write_fault(out, "disk_full", 1, (0, 1), &mend, &own);
+        draft.fault("disk_full", 1, (0, 1), &mend, own);
     }
 }

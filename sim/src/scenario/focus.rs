@@ -8,9 +8,10 @@ mod clusters;
 mod single_nodes;
 mod tiered;
 
+use super::draft::table;
 use super::shape::Shape;
 use crate::chance::Chance;
-use toml::{Table, Value};
+use toml::Table;
 
 /// The marks at which only focuses aim faults.
 pub(super) const MARKS: &[&str] = &["RequestQueued"];
@@ -48,19 +49,11 @@ impl Focus {
         Some(focus)
     }
 
-    /// The scenario with the fragment's loads and faults added, and its settings overriding.
-    pub fn apply(&self, chance: &mut Chance, scenario: &str) -> String {
+    /// Its fragment, with the alternatives drawn.
+    pub fn fragment(&self, chance: &mut Chance) -> Table {
         let template = self.fragment.replace("NODE", &format!("node {}", 1 + chance.below(2)));
         let choose = |piece: &str| (*chance.pick(&piece.split('|').collect::<Vec<_>>())).to_owned();
         let fragment: String = template.split(['<', '>']).map(choose).collect();
-        let mut scenario: Table = scenario.parse().expect("the swarm draws TOML");
-        for (key, value) in fragment.parse::<Table>().expect("a fragment is TOML") {
-            match (scenario.get_mut(&key), value) {
-                (Some(Value::Table(table)), Value::Table(more)) => table.extend(more),
-                (Some(Value::Array(rows)), Value::Array(more)) => rows.extend(more),
-                (_, value) => drop(scenario.insert(key, value)),
-            }
-        }
-        scenario.to_string()
+        table(&fragment)
     }
 }

@@ -2,11 +2,12 @@
 //!
 //! Both clusters have the scenario's nodes, settings and faults, each with its own seed.
 
-use super::draw::{failovers, faults, limits, pace, replication, storage, write_fault};
+use super::draft::{Draft, Keys, keys, set};
+use super::draw::{failovers, faults, limits, pace, replication, storage};
 use super::shape::Shape;
 use super::{BadInput, Params};
 use crate::chance::{Chance, Entity, Purpose};
-use std::fmt::Write;
+use toml::Table;
 
 /// One seed in so many gets such a run.
 const ONE_IN: u64 = 16;
@@ -86,7 +87,7 @@ impl Mirroring {
 }
 
 /// The scenario of a seed that gets such a run.
-pub(super) fn draw(seed: u64) -> Option<String> {
+pub(super) fn draw(seed: u64) -> Option<Draft> {
     let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX - 2), Purpose::Scenario);
     let is_drawn = chance.odds(1, ONE_IN) && seed & super::tiering::ALWAYS_TIERED == 0;
     if !is_drawn && seed & ALWAYS_MIRRORED == 0 {
@@ -103,70 +104,78 @@ pub(super) fn draw(seed: u64) -> Option<String> {
         is_destructive: nodes > 1 && chance.odds(1, 6),
         has_last_epochs: false,
     };
-    let mut out = format!("title = \"swarm seed {seed}\"\nspan = \"{}s\"\n", shape.span_s);
+    let mut draft = Draft { head: keys!(span = format!("{}s", shape.span_s)), ..Draft::default() };
     if shape.is_cluster() {
-        out += "cluster = true\nnodes = 3\n";
+        set!(draft.head, cluster = true, nodes = 3);
     }
-    story(chance, &mut out, shape);
-    storage(chance, &mut out, shape);
+    story(chance, &mut draft, shape);
+    storage(chance, &mut draft, shape);
     let is_tiered = chance.odds(1, 4);
-    let _ = writeln!(
-        out,
-        "[broker]\n\"offsets.topic.num.partitions\" = {}\n\"log.cleaner.backoff.ms\" = 200\n\
-         \"log.retention.check.interval.ms\" = 200\n\"remote.log.storage.system.enable\" = {is_tiered}",
-        chance.pick(&[1, 3])
+    set!(
+        draft.broker,
+        "offsets.topic.num.partitions" = chance.pick(&[1, 3]),
+        "log.cleaner.backoff.ms" = 200,
+        "log.retention.check.interval.ms" = 200,
+        "remote.log.storage.system.enable" = is_tiered
     );
     if chance.odds(1, 6) {
-        out += "\"max.incremental.fetch.session.cache.slots\" = 1\n";
+        set!(draft.broker, "max.incremental.fetch.session.cache.slots" = 1);
     }
-    replication(chance, &mut out, shape);
-    pace(chance, &mut out);
-    limits(chance, &mut out, shape);
+    replication(chance, &mut draft, shape);
+    pace(chance, &mut draft);
+    limits(chance, &mut draft, shape);
     // With one batch in each response, no consumer would keep up with the producers.
-    out = out.replace("fetch_bytes_max = 1\n", "fetch_bytes_max = 1000\n");
-    out += "mirror_interval_ms = 1000\n";
+    if draft.limits.number("fetch_bytes_max") == Some(1) {
+        set!(draft.limits, fetch_bytes_max = 1000);
+    }
+    set!(draft.limits, mirror_interval_ms = 1000);
     if is_tiered {
-        out += "chunk_bytes_max = 2000\nchunk_block_bytes = 500\nstore_timeout_ms = 1000\n";
+        set!(
+            draft.limits,
+            chunk_bytes_max = 2000,
+            chunk_block_bytes = 500,
+            store_timeout_ms = 1000
+        );
     }
     if chance.odds(1, 4) {
-        let _ = writeln!(out, "first_offset = {}", (1_u64 << chance.pick(&[15, 32])) - 20);
+        set!(draft.limits, first_offset = (1_u64 << chance.pick(&[15, 32])) - 20);
     }
     // That story needs the leaders to stay where they are.
-    if out.contains("hides_fence = true") && chance.odds(1, 2) {
-        write_fault(&mut out, "net_delay", 1, (0, shape.span_s), "1ms..20ms", "");
-        return Some(out);
+    if draft.mirror.is_true("hides_fence") && chance.odds(1, 2) {
+        draft.fault("net_delay", 1, (0, shape.span_s), "1ms..20ms", Table::new());
+        return Some(draft);
     }
-    faults(chance, &mut out, shape);
+    faults(chance, &mut draft, shape);
     if shape.is_cluster() && chance.odds(1, 2) {
-        failovers(chance, &mut out, shape);
+        failovers(chance, &mut draft, shape);
     }
     if is_tiered && chance.odds(1, 2) {
-        write_fault(&mut out, "store_fails", 2, (0, shape.span_s), "100ms..1s", "");
+        draft.fault("store_fails", 2, (0, shape.span_s), "100ms..1s", Table::new());
     }
     // Mirrors need a feature level from which no node is rolled back.
-    let parts = out.split("[[fault]]").filter(|part| !part.starts_with("\nkind = \"release\""));
-    Some(parts.collect::<Vec<_>>().join("[[fault]]"))
+    draft.faults.retain(|fault| fault.text("kind") != Some("release"));
+    Some(draft)
 }
 
-fn story(chance: &mut Chance, out: &mut String, shape: &Shape) {
+fn story(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
     let is_kafka = chance.odds(1, 2);
     let ending = *chance.pick(match is_kafka {
         true => &["none", "none", "stop", "stop", "force"],
         false => &["none", "stop", "stop", "reverse", "force"],
     });
     let source = if is_kafka { "kafka" } else { "sordini" };
-    let _ = writeln!(out, "[mirror]\nsource = \"{source}\"\nending = \"{ending}\"");
-    let _ = writeln!(out, "outages = {}\nstalls_fetches = {}", chance.below(4), chance.odds(1, 2));
+    set!(draft.mirror, source = source, ending = ending);
+    set!(draft.mirror, outages = chance.below(4), stalls_fetches = chance.odds(1, 2));
     match is_kafka {
         true => {
-            let _ = writeln!(out, "losses = {}", chance.pick(&[0, 1, 2, 3]));
-            let _ = writeln!(out, "stale_broker = {}", chance.odds(1, 3));
-            let _ = writeln!(out, "hides_loss = {}", chance.odds(1, 3));
-            let _ = writeln!(out, "cleans_markers = {}", chance.odds(1, 3));
+            set!(draft.mirror, losses = chance.pick(&[0, 1, 2, 3]));
+            set!(draft.mirror, stale_broker = chance.odds(1, 3));
+            set!(draft.mirror, hides_loss = chance.odds(1, 3));
+            set!(draft.mirror, cleans_markers = chance.odds(1, 3));
         }
         false => {
             let can_hide = shape.is_cluster() && ["stop", "reverse"].contains(&ending);
-            let _ = writeln!(out, "hides_fence = {}", can_hide && chance.odds(2, 3));
+            set!(draft.mirror, hides_fence = can_hide && chance.odds(2, 3));
         }
     }
 }

@@ -31,6 +31,7 @@
 //! ```
 
 mod balancing;
+mod draft;
 mod draw;
 mod features;
 mod file_system;
@@ -44,7 +45,6 @@ mod reach;
 mod recycling;
 mod replays;
 mod restore;
-mod sections;
 mod shape;
 mod sizes;
 mod tiering;

@@ -5,8 +5,10 @@
 //! stories, and do not count.
 
 use super::balancing;
-use super::draw::text;
-use super::sections::{Section, sections};
+use super::draft::{Draft, Keys};
+use super::draw::draft_of;
+use super::reach::Need::{self, Is, Key};
+use super::reach::{SOLE_REPLICAS, WORKERS};
 use super::shape::{DESTRUCTIVE, EXCLUSIONS, Runs};
 use crate::fault::FAULTS;
 use crate::load::LOADS;
@@ -21,23 +23,23 @@ const TWO_NODES: &str = "two nodes";
 const ONE_REPLICA: &str = "one replica";
 const LAST_EPOCHS: &str = "last leader epochs";
 
-/// Settings, and the text by which they are found.
-const SETTINGS: &[(&str, &str)] = &[
-    (TWO_NODES, "\nnodes = 2\n"),
-    ("five nodes", "\nnodes = 5\n"),
-    (ONE_REPLICA, "\nreplicas = 1\n"),
-    ("min.insync.replicas", "\"min.insync.replicas\""),
-    ("follower fetching", "\"replica.selector.class\""),
-    ("relaxed flush", "\"log.flush\""),
-    ("authorizer", "\"authorizer.class.name\""),
-    ("feature level 1", "\"feature.level.max\""),
-    ("expiring IDs", "\"producer.id.expiration.ms\""),
-    ("scrubbing", "\"log.scrub.interval.ms\""),
-    ("recycled files", "\nrecycle_ms = "),
-    ("validation on workers", "\ncheck_ns_max = 1\n"),
-    ("high offsets", "\nfirst_offset = "),
-    ("last producer epochs", "\nfirst_producer_epoch = "),
-    (LAST_EPOCHS, "\nfirst_leader_epoch = 214"),
+/// Settings, and how they are found.
+const SETTINGS: &[(&str, Need)] = &[
+    (TWO_NODES, Is("nodes", |count| count.as_integer() == Some(2))),
+    ("five nodes", Is("nodes", |count| count.as_integer() == Some(5))),
+    (ONE_REPLICA, SOLE_REPLICAS),
+    ("min.insync.replicas", Key("min.insync.replicas")),
+    ("follower fetching", Key("replica.selector.class")),
+    ("relaxed flush", Key("log.flush")),
+    ("authorizer", Key("authorizer.class.name")),
+    ("feature level 1", Key("feature.level.max")),
+    ("expiring IDs", Key("producer.id.expiration.ms")),
+    ("scrubbing", Key("log.scrub.interval.ms")),
+    ("recycled files", Key("recycle_ms")),
+    ("validation on workers", WORKERS),
+    ("high offsets", Key("first_offset")),
+    ("last producer epochs", Key("first_producer_epoch")),
+    (LAST_EPOCHS, Is("first_leader_epoch", |epoch| epoch.as_integer() > Some(1 << 30))),
 ];
 const TOPOLOGIES: &[&str] = &[ONE_NODE, TWO_NODES, "five nodes"];
 const OF_CLUSTERS: &[&str] =
@@ -110,21 +112,17 @@ impl Pairs {
     /// Counts the scenario of a seed.
     pub fn add(&mut self, seed: u64) {
         if balancing::draw(seed).is_none() && super::mirroring::draw(seed).is_none() {
-            self.add_text(&text(seed));
+            self.add_draft(&draft_of(seed));
         }
     }
 
-    fn add_text(&mut self, text: &str) {
-        let all: Vec<Section<'_>> = sections(text).collect();
-        let kinds =
-            all.iter().filter(|s| s.is_load() || s.is_fault()).filter_map(|s| s.get("kind"));
-        let mut names: Vec<&str> = kinds.collect();
-        names.extend(all[0].get("cluster").is_none().then_some(ONE_NODE));
-        names
-            .extend(SETTINGS.iter().filter(|(_, sign)| text.contains(sign)).map(|(name, _)| *name));
-        let is_drawn = |tool: &&str| tool.strip_prefix("tool ") == all[0].get("tool");
+    fn add_draft(&mut self, draft: &Draft) {
+        let mut names: Vec<&str> = draft.kinds().collect();
+        names.extend((!draft.head.is_true("cluster")).then_some(ONE_NODE));
+        names.extend(SETTINGS.iter().filter(|(_, sign)| sign.is_met(draft)).map(|(name, _)| *name));
+        let is_drawn = |tool: &&str| tool.strip_prefix("tool ") == draft.head.text("tool");
         names.extend(TOOLS.iter().copied().filter(is_drawn));
-        let topics = topics(text, &all);
+        let topics = topics(draft);
         names.extend(topics.iter().flatten().copied());
         let mut found: Vec<usize> = names.iter().map(|name| self.index[*name]).collect();
         found.sort_unstable();
@@ -249,30 +247,31 @@ fn implies(name: &str, runs: Runs) -> bool {
 }
 
 /// The features of the first topic, and of those that workloads create.
-fn topics(text: &str, all: &[Section<'_>]) -> Vec<Vec<&'static str>> {
-    let loads = || all.iter().copied().filter(|section| section.is_load());
-    let has = |kind| loads().any(|load| load.get("kind") == Some(kind));
-    let is_source = |sign: &str| loads().filter_map(|l| l.get("sources")).any(|s| s.contains(sign));
+fn topics(draft: &Draft) -> Vec<Vec<&'static str>> {
+    let loads = || draft.loads.iter();
+    let has = |kind| loads().any(|load| load.text("kind") == Some(kind));
+    let is_source =
+        |sign: &str| loads().filter_map(|l| l.text("sources")).any(|s| s.contains(sign));
     let some = |features: &[(&'static str, bool)]| -> Vec<&'static str> {
         features.iter().filter(|(_, is_there)| *is_there).map(|(name, _)| *name).collect()
     };
     let is_tiered = has("tiering");
     let first = some(&[
-        (BY_TIME, text.contains("\"log.retention.ms\"")),
-        (BY_SIZE, text.contains("\"log.retention.bytes\"")),
+        (BY_TIME, draft.broker.contains_key("log.retention.ms")),
+        (BY_SIZE, draft.broker.contains_key("log.retention.bytes")),
         (TRIMMED, has("delete_records")),
         (TIERED, is_tiered),
         (SHARED, has("share")),
     ]);
     let own = loads().filter_map(|load| {
         let kind =
-            load.get("kind").filter(|k| ["pipelined", "tables", "transactions"].contains(k))?;
-        let (by_time, by_size) = (load.get("retention").is_some(), load.get("retention_bytes"));
-        let trims = load.get("trims").map_or(kind == "pipelined", |percent| percent != "0");
+            load.text("kind").filter(|k| ["pipelined", "tables", "transactions"].contains(k))?;
+        let (by_time, by_size) = (load.text("retention").is_some(), load.get("retention_bytes"));
+        let trims = load.number("trims").map_or(kind == "pipelined", |percent| percent != 0);
         let is_shared = match kind {
-            "tables" if load.get("trims").is_some() => is_source("tables-50-0-"),
-            "tables" => load.get("segment") == Some("50ms") && is_source("tables-50-0"),
-            _ => load.get("partitions") == Some("1") && is_source("transactions-1"),
+            "tables" if load.number("trims").is_some() => is_source("tables-50-0-"),
+            "tables" => load.text("segment") == Some("50ms") && is_source("tables-50-0"),
+            _ => load.number("partitions") == Some(1) && is_source("transactions-1"),
         };
         Some(some(&[
             (COMPACTED, kind == "tables"),
@@ -290,6 +289,7 @@ fn topics(text: &str, all: &[Section<'_>]) -> Vec<Vec<&'static str>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scenario::draft::{keys, table};
 
     #[test]
     fn every_possible_pair_is_drawn_and_no_impossible_one() {
@@ -308,11 +308,11 @@ mod tests {
 
     #[test]
     fn features_of_topics_count_only_on_the_same_topic() {
-        let count = |table: &str, names: [&str; 2]| {
+        let count = |own: &str, names: [&str; 2]| {
             let mut pairs = Pairs::default();
-            pairs.add_text(&format!(
-                "title = \"x\"\n[broker]\n\"log.retention.ms\" = 1\n[[load]]\nkind = \"tables\"\n{table}"
-            ));
+            let mut draft = Draft { broker: keys!("log.retention.ms" = 1), ..Draft::default() };
+            draft.load("tables", table(own));
+            pairs.add_draft(&draft);
             pairs.all().find(|pair| pair.names == names).expect("both are features").count
         };
         assert_eq!(count("", [COMPACTED, BY_TIME]), 0);

@@ -4,30 +4,46 @@
 //! faults would wait for ever. This pass replaces those aims, and lets a fault whose moment still
 //! does not come strike anyway.
 
-use super::sections::{Section, sections};
+use super::draft::{Draft, Keys, set};
 use super::shape::DESTRUCTIVE;
 use crate::chance::{Chance, Entity, Purpose};
 use crate::fault::target::Trigger;
-use std::fmt::Write;
+use toml::{Table, Value};
 
 /// Something in a scenario.
 #[derive(Clone, Copy)]
-enum Need {
+pub(super) enum Need {
     /// One of these workloads or faults.
     Kind(&'static [&'static str]),
-    /// This text.
-    Text(&'static str),
-    /// The absence of this text.
-    Without(&'static str),
+    /// This key, among the settings or in a workload.
+    Key(&'static str),
+    /// The same with a value that passes a test.
+    Is(&'static str, fn(&Value) -> bool),
+    Not(&'static Need),
     /// One of these.
     Any(&'static [Need]),
 }
-use Need::{Any, Kind, Text, Without};
+use Need::{Any, Is, Key, Kind, Not};
 
-const CLUSTER: Need = Text("cluster = true");
-const BALANCER: Need = Text("balance.interval.ms");
-const TINY: Need = Text("size = \"tiny\"");
-const WORKERS: Need = Text("check_ns_max = 1\n");
+impl Need {
+    pub fn is_met(self, draft: &Draft) -> bool {
+        match self {
+            Kind(kinds) => draft.has(kinds),
+            Key(key) => draft.values(key).next().is_some(),
+            Is(key, test) => draft.values(key).any(test),
+            Not(need) => !need.is_met(draft),
+            Any(needs) => needs.iter().any(|need| need.is_met(draft)),
+        }
+    }
+}
+
+const CLUSTER: Need = Key("cluster");
+const BALANCER: Need = Key("balance.interval.ms");
+const TINY: Need = Is("size", |size| size.as_str() == Some("tiny"));
+pub(super) const WORKERS: Need = Is("check_ns_max", |ns| ns.as_integer() == Some(1));
+pub(super) const SOLE_REPLICAS: Need = Is("replicas", |count| count.as_integer() == Some(1));
+const ALL_LOCAL: Need = Is("local", |local| local.as_str() == Some("all"));
+const LARGE_SEGMENTS: Need = Is("segment", |bytes| bytes.as_integer() == Some(100_000));
 const DAMAGE: Need = Kind(DESTRUCTIVE);
 const NO_SPACE: Need = Kind(&["disk_full", "no_inodes"]);
 const TABLES: Need = Kind(&["tables"]);
@@ -50,19 +66,20 @@ const METADATA_CHANGES: Need = Any(&[
 ]);
 const READERS: Need = Kind(&["consume", "poll", "seek", "share", "tables", "transactions"]);
 const RETENTION: Need = Any(&[
-    Text("log.retention.ms"),
-    Text("log.retention.bytes"),
-    Text("\nretention"),
+    Key("log.retention.ms"),
+    Key("log.retention.bytes"),
+    Key("retention"),
+    Key("retention_bytes"),
     Kind(&["configs"]),
 ]);
 const DELETIONS: Need = Any(&[RETENTION, Kind(&["delete_records", "pipelined"])]);
-const POINTS: Need = Without("\"remote.log.recovery.points\" = 0");
+const POINTS: Need = Not(&Is("remote.log.recovery.points", |kept| kept.as_integer() == Some(0)));
 
 /// Marks, and all that they need. Any run can reach the others.
 const MARKS: &[(&str, &[Need])] = &[
-    ("AbortedFiled", &[TRANSACTIONS, Text("aborted_filed_min")]),
-    ("AbortedRebuilt", &[TRANSACTIONS, Text("aborted_filed_min"), DAMAGE]),
-    ("AppendQueued", &[CLUSTER, Text("replication_bytes_max")]),
+    ("AbortedFiled", &[TRANSACTIONS, Key("aborted_filed_min")]),
+    ("AbortedRebuilt", &[TRANSACTIONS, Key("aborted_filed_min"), DAMAGE]),
+    ("AppendQueued", &[CLUSTER, Key("replication_bytes_max")]),
     ("BacklogFull CacheHeld GroupQueued RequestStalled", &[TINY]),
     ("BalanceBraked DiskRelieved LeaderBalanced MoveCancelled NodeDemoted NodeLost", &[BALANCER]),
     ("RackRestored ReplicaBalanced ReplicaReplaced VoteMoved", &[BALANCER]),
@@ -74,20 +91,20 @@ const MARKS: &[(&str, &[Need])] = &[
     ("ChunkUploaded", &[Kind(&["tiering"])]),
     ("ClockDoubted", &[Kind(&["clock_step"])]),
     ("CutTaken", &[POINTS]),
-    ("DeadLettersSent", &[Text("\ndead_letters = true")]),
+    ("DeadLettersSent", &[Is("dead_letters", |flag| flag.as_bool() == Some(true))]),
     ("Deposed Elected LeaderResigned LogRested LogTruncated LogWoken", &[CLUSTER]),
     ("StateGiven TransferTimedOut", &[CLUSTER]),
     ("DirectWriteBegun HeldForJournal StraightUnderLoad WentStraight", &[TINY]),
     ("GroupRefused ReadOnly SegmentRefused WriteRefused", &[NO_SPACE]),
     ("Mended", &[CLUSTER, DAMAGE]),
-    ("MessageAstray", &[Text("messages_astray"), Any(&[TRANSACTIONS, Kind(&["share"])])]),
+    ("MessageAstray", &[Key("messages_astray"), Any(&[TRANSACTIONS, Kind(&["share"])])]),
     ("Recompressed", &[Kind(&["configs"])]),
     ("SegmentsExpired", &[RETENTION]),
-    ("SegmentsOffloaded", &[Without("local = \"all\""), Without("segment = 100000")]),
+    ("SegmentsOffloaded", &[Not(&ALL_LOCAL), Not(&LARGE_SEGMENTS)]),
     ("ShareWriteSent", &[Kind(&["share"])]),
     (
         "StartRaised",
-        &[Kind(&["tiering"]), Any(&[Kind(&["delete_records"]), Text("log.retention.ms")])],
+        &[Kind(&["tiering"]), Any(&[Kind(&["delete_records"]), Key("log.retention.ms")])],
     ),
     ("UncleanlyElected", &[Kind(&["unclean"])]),
     ("WorkOutdated", &[WORKERS, Kind(&["configs", "tiering"])]),
@@ -110,25 +127,17 @@ const RECURRING: &[&str] = &[
 ];
 
 struct Reach<'a> {
-    text: &'a str,
-    kinds: Vec<&'a str>,
+    draft: &'a Draft,
     span_ms: u64,
 }
 
-/// The scenario with its aims corrected.
-pub(super) fn aim(seed: u64, text: &str) -> String {
+/// Corrects the aims of a draft's faults.
+pub(super) fn aim(seed: u64, draft: &mut Draft) {
     let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX), Purpose::Moments);
-    let kinds = sections(text).filter_map(|section| section.get("kind")).collect();
-    let span = sections(text).next().and_then(|head| ms(head.get("span")?));
-    let reach = Reach { text, kinds, span_ms: span.unwrap_or(0) };
-    let mut out = String::with_capacity(text.len() + 256);
-    for section in sections(text) {
-        match section.is_fault() {
-            true => reach.write_fault(chance, section, &mut out),
-            false => out += section.0,
-        }
-    }
-    out
+    let span_ms = draft.head.text("span").and_then(ms).unwrap_or(0);
+    let reach = Reach { draft: &*draft, span_ms };
+    let faults = draft.faults.iter().map(|fault| reach.corrected(chance, fault)).collect();
+    draft.faults = faults;
 }
 
 /// A time in whole seconds or milliseconds, as the draws write it.
@@ -149,12 +158,7 @@ impl Reach<'_> {
     }
 
     fn has(&self, need: Need) -> bool {
-        match need {
-            Kind(kinds) => kinds.iter().any(|kind| self.kinds.contains(kind)),
-            Text(text) => self.text.contains(text),
-            Without(text) => !self.text.contains(text),
-            Any(needs) => needs.iter().any(|need| self.has(*need)),
-        }
+        need.is_met(self.draft)
     }
 
     fn has_mark(&self, mark: &str) -> bool {
@@ -165,7 +169,7 @@ impl Reach<'_> {
     fn has_role(&self, role: &str) -> bool {
         match role {
             "coordinator" => self.has(GROUPS) || self.has(TRANSACTIONS),
-            "follower" => self.has(CLUSTER) && self.has(Without("\nreplicas = 1\n")),
+            "follower" => self.has(CLUSTER) && !self.has(SOLE_REPLICAS),
             _ => true,
         }
     }
@@ -179,14 +183,15 @@ impl Reach<'_> {
         }
     }
 
-    fn write_fault(&self, chance: &mut Chance, fault: Section<'_>, out: &mut String) {
-        let role = fault.get("where").map(|role| if self.has_role(role) { role } else { "leader" });
-        let trigger = fault.get("while").and_then(|drawn| {
+    fn corrected(&self, chance: &mut Chance, fault: &Table) -> Table {
+        let role =
+            fault.text("where").map(|role| if self.has_role(role) { role } else { "leader" });
+        let trigger = fault.text("while").and_then(|drawn| {
             let is_there = |trigger: &&str| self.has_trigger(role.unwrap_or("any"), trigger);
             let others: Vec<&str> = Trigger::NAMES.iter().copied().filter(is_there).collect();
             Some(drawn).filter(is_there).or_else(|| others.get(chance.index(others.len())).copied())
         });
-        let marks = fault.get("on").map(|drawn| {
+        let marks = fault.text("on").map(|drawn| {
             let is_there = |mark: &&str| self.has_mark(mark);
             let mut marks: Vec<&str> = drawn.split(' ').filter(is_there).collect();
             if marks.is_empty() {
@@ -196,31 +201,28 @@ impl Reach<'_> {
             marks.join(" ")
         });
         let waits = trigger.is_some() || marks.is_some();
-        let when = fault.get("when").filter(|_| waits).and_then(|when| self.earlier(when));
+        let when = fault.text("when").filter(|_| waits).and_then(|when| self.earlier(when));
         // Each strike needs a moment of its own.
         let is_scarce = |marks: &String| !marks.split(' ').any(|mark| RECURRING.contains(&mark));
         let is_once =
-            marks.as_ref().is_some_and(is_scarce) && matches!(fault.get("times"), Some("2" | "3"));
-        let is_kept = |line: &&str| match line.split(' ').next() {
-            Some("" | "where" | "while" | "on") => false,
-            Some("when") => when.is_none(),
-            Some("times") => !is_once,
-            _ => true,
-        };
-        for line in fault.0.lines().filter(is_kept) {
-            let _ = writeln!(out, "{line}");
+            marks.as_ref().is_some_and(is_scarce) && matches!(fault.number("times"), Some(2 | 3));
+        let mut aimed = fault.clone();
+        aimed.remove("while");
+        if is_once {
+            aimed.remove("times");
         }
         let (when, marks) = (when.as_deref(), marks.as_deref());
         for (key, value) in [("when", when), ("where", role), ("while", trigger), ("on", marks)] {
             if let Some(value) = value {
-                let _ = writeln!(out, "{key} = \"{value}\"");
+                set!(aimed, [key] = value);
             }
         }
         // The checks of a fault that never ends rely on its target.
         let has_role = role.is_some_and(|role| role != "any" && !role.starts_with("node "));
-        if waits || has_role && fault.get("mend") != Some("never") {
-            *out += "anyway = true\n";
+        if waits || has_role && fault.text("mend") != Some("never") {
+            set!(aimed, anyway = true);
         }
+        aimed
     }
 }
 
@@ -228,12 +230,19 @@ impl Reach<'_> {
 mod tests {
     use super::*;
     use crate::marks::MarkSet;
+    use crate::scenario::draft::table;
+
+    fn corrected(fragment: &str) -> Table {
+        let mut draft = Draft::default();
+        draft.merge(table(fragment));
+        aim(0, &mut draft);
+        draft.faults.remove(0)
+    }
 
     fn aimed(loads: &str, aims: &str) -> [Option<String>; 4] {
-        let text = format!("cluster = true\n{loads}[[fault]]\nkind = \"pause\"\n{aims}");
-        let text = aim(0, &text);
-        let fault = sections(&text).last().expect("it has one");
-        ["where", "while", "on", "anyway"].map(|key| fault.get(key).map(str::to_owned))
+        let fault = corrected(&format!("cluster = true\n{loads}[[fault]]\n{aims}"));
+        let show = |value: &Value| value.to_string().replace('"', "");
+        ["where", "while", "on", "anyway"].map(|key| fault.get(key).map(show))
     }
 
     #[test]
@@ -257,8 +266,9 @@ mod tests {
     #[test]
     fn a_strike_that_waits_is_due_early_unless_it_is_meant_to_be_late() {
         let when = |when: &str, aim_key: &str| {
-            let text = aim(0, &format!("span = \"4s\"\n[[fault]]\nwhen = \"{when}\"\n{aim_key}"));
-            sections(&text).last().and_then(|fault| fault.get("when")).map(str::to_owned)
+            let fault =
+                corrected(&format!("span = \"4s\"\n[[fault]]\nwhen = \"{when}\"\n{aim_key}"));
+            fault.text("when").map(str::to_owned)
         };
         let mark = "on = \"Checkpointed\"\n";
         assert_eq!(when("500ms..4s", mark).as_deref(), Some("500ms..2251ms"));

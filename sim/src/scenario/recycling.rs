@@ -2,7 +2,7 @@
 //!
 //! It has its own RNG stream, so it changes no other draw of a seed.
 
-use super::draw::write_fault;
+use super::draft::{Draft, keys, set};
 use super::shape::Shape;
 use crate::chance::{Chance, Entity, Purpose};
 
@@ -11,20 +11,16 @@ pub(super) const MARKS: &[&str] = &["SegmentRecycled", "RecycledFileCut"];
 
 /// Half of the runs recycle files of any size. In half of those that also have retention, a node
 /// goes down at the moment when it reuses or truncates a file.
-pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
+pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
     let chance = &mut Chance::of(seed, Entity::World, Purpose::Recycling);
     if chance.odds(1, 2) {
         return;
     }
     let (bytes, ms) = (*chance.pick(&[20_000, 1 << 30]), *chance.pick(&[150, 500, 1500]));
-    let keys = format!(
-        "[storage]\nrecycle_bytes_max = {bytes}\nrecycle_ms = {ms}\nrecycle_file_bytes_min = 1\n"
-    );
-    *out = out.replacen("[storage]\n", &keys, 1);
-    let has_retention = out.contains("log.retention.bytes") || out.contains("log.retention.ms");
+    set!(draft.storage, recycle_bytes_max = bytes, recycle_ms = ms, recycle_file_bytes_min = 1);
     let kind = *chance.pick(&["power_loss", "power_loss", "process_crash"]);
-    if has_retention && chance.odds(1, 2) && shape.allows(kind) {
-        let own = format!("on = \"{}\"\n", MARKS.join(" "));
-        write_fault(out, kind, 1 + chance.below(3), (0, shape.span_s), "1ms..50ms", &own);
+    if draft.has_retention() && chance.odds(1, 2) && shape.allows(kind) {
+        let own = keys!(on = MARKS.join(" "));
+        draft.fault(kind, 1 + chance.below(3), (0, shape.span_s), "1ms..50ms", own);
     }
 }

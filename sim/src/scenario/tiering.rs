@@ -2,14 +2,12 @@
 //!
 //! It has its own RNG stream and comes last in a scenario, so it changes no other draw of a seed.
 
-use super::draw::{own, write_fault};
+use super::draft::{Draft, Keys, keys, own, set, table};
 use super::shape::Shape;
-use super::together::replace_key;
 use crate::chance::{Chance, Entity, Purpose};
-use crate::load::LOADS;
 use crate::store::objects::Kind;
 use crate::world::store::Damage;
-use std::fmt::Write;
+use toml::Table;
 
 /// The load and the faults that are drawn here, and not with the others.
 pub(super) const DRAWN_HERE: &[&str] = &[
@@ -29,186 +27,165 @@ pub(super) const MARKS: &[&str] =
 /// Seeds with this bit are tiered, unless they have a focus; over a quarter of the others are.
 pub(super) const ALWAYS_TIERED: u64 = 1 << 59;
 
-pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
+pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
     let chance = &mut Chance::of(seed, Entity::World, Purpose::Tiering);
     if !chance.odds(1, 4) && seed & ALWAYS_TIERED == 0 {
-        return salvage(chance, out, shape);
+        return salvage(chance, draft, shape);
     }
     // A long run would have thousands of the smallest chunks.
     let scale = if shape.is_small { 1 } else { 20 };
     let mut size = |choices: &[u64]| chance.pick(choices) * scale;
-    let limits = format!(
-        "[limits]\nchunk_bytes_max = {}\nchunk_block_bytes = {}\nremote_cache_bytes = {}\n\
-         store_timeout_ms = 1000\n",
-        size(&[1000, 5000, 1 << 20]),
-        size(&[200, 1000, 1 << 20]),
-        size(&[50_000, 1 << 20]),
+    set!(
+        draft.limits,
+        chunk_bytes_max = size(&[1000, 5000, 1 << 20]),
+        chunk_block_bytes = size(&[200, 1000, 1 << 20]),
+        remote_cache_bytes = size(&[50_000, 1 << 20]),
+        store_timeout_ms = 1000
     );
     let segment = size(&[1024, 4000, 100_000]);
-    let pace = format!("[pace]\nstore = \"{}\"\n", chance.pick(&["100us", "1ms", "1ms", "10ms"]));
-    *out = out.replacen("[limits]\n", &limits, 1).replacen("[pace]\n", &pace, 1);
-    let mut add = |chance: &mut Chance, kind: &str, more: &str| {
-        let row = LOADS.iter().find(|row| row.name == kind).expect("it is in the table");
-        let own = (row.draw)(chance);
-        let _ = write!(
-            out,
-            "[[load]]\nkind = \"{kind}\"\ntimeout = \"1s\"\nbackoff = \"20ms\"\n{own}{more}"
-        );
+    set!(draft.pace, store = chance.pick(&["100us", "1ms", "1ms", "10ms"]));
+    let mut add = |chance: &mut Chance, kind: &str, more: Table| {
+        draft.load(kind, keys!(timeout = "1s", backoff = "20ms").and(own(chance, kind)).and(more));
     };
-    add(chance, "tiering", &format!("segment = {segment}\n"));
+    add(chance, "tiering", keys!(segment = segment));
     // These read or delete old records.
     for kind in ["consume", "delete_records", "epochs", "seek", "transactions"] {
         if chance.odds(1, 4) {
-            add(chance, kind, "rate = \"10/s\"\n");
+            add(chance, kind, keys!(rate = "10/s"));
         }
     }
-    faults(chance, out, shape);
-    let has_points = cuts(chance, out, shape);
+    faults(chance, draft, shape);
+    let has_points = cuts(chance, draft, shape);
     // Leaders change while their uploads are in flight.
     if shape.allows("depose") && chance.odds(1, 3) {
-        let slow = "how = \"slow\"\npercent = 30\nall = true\n";
-        write_fault(out, "store_fails", 2, (0, shape.span_s), "2s..3s", slow);
-        write_fault(
-            out,
-            "depose",
-            3,
-            (0, shape.span_s),
-            "700ms..1500ms",
-            "on = \"ChunkUploaded\"\n",
-        );
+        let slow = keys!(how = "slow", percent = 30, all = true);
+        draft.fault("store_fails", 2, (0, shape.span_s), "2s..3s", slow);
+        draft.fault("depose", 3, (0, shape.span_s), "700ms..1500ms", keys!(on = "ChunkUploaded"));
     }
-    lasting_faults(chance, out, shape);
+    lasting_faults(chance, draft, shape);
     if chance.odds(1, 4) {
-        size_retention(chance, out, shape);
+        size_retention(chance, draft, shape);
     }
     if shape.nodes > 2 && shape.replicas > 1 && chance.odds(1, 6) {
-        stale_starts(chance, out, shape);
+        stale_starts(chance, draft, shape);
     }
     if !shape.is_destructive {
-        restore(chance, out, has_points);
+        restore(chance, draft, has_points);
     }
-    last_copies(chance, out, shape);
+    last_copies(chance, draft, shape);
 }
 
 /// Faults that leave the only readable copy of records on the disks, or under an older name.
-fn last_copies(chance: &mut Chance, out: &mut String, shape: &Shape) {
+fn last_copies(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
     for (kind, times, own) in [
-        ("store_rollback", 1, ""),
-        ("store_loses", 4, "which = \"merged\"\n"),
-        ("store_loses", 1, "how = \"unreadable\"\n"),
-        ("store_lies", 1, "how = \"unreadable\"\nwhat = \"chunk\"\npercent = 50\n"),
+        ("store_rollback", 1, Table::new()),
+        ("store_loses", 4, keys!(which = "merged")),
+        ("store_loses", 1, keys!(how = "unreadable")),
+        ("store_lies", 1, keys!(how = "unreadable", what = "chunk", percent = 50)),
     ] {
         if chance.odds(1, 6) {
-            let own = format!("{own}then = \"remedied\"\n");
-            write_fault(out, kind, times, (500, shape.span_s), "500ms..2s", &own);
+            let own = own.and(keys!(then = "remedied"));
+            draft.fault(kind, times, (500, shape.span_s), "500ms..2s", own);
         }
     }
 }
 
 /// `retention.bytes`, mostly with a local tail that is as long as the log.
-fn size_retention(chance: &mut Chance, out: &mut String, shape: &Shape) {
+fn size_retention(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
     let scale = if shape.is_small { 1 } else { 10 };
-    replace_key(out, "log.retention.bytes", chance.pick(&[3000, 6000]) * scale);
-    replace_key(out, "log.retention.check.interval.ms", 100);
+    set!(draft.broker, "log.retention.bytes" = chance.pick(&[3000, 6000]) * scale);
+    set!(draft.broker, "log.retention.check.interval.ms" = 100);
     if chance.odds(2, 3) {
-        for local in ["bytes", "time", "nothing"] {
-            *out = out.replacen(&format!("\nlocal = \"{local}\""), "\nlocal = \"all\"", 1);
+        for load in draft.loads.iter_mut().filter(|load| load.contains_key("local")) {
+            set!(load, local = "all");
         }
     }
-    *out += "[[load]]\nkind = \"produce\"\nrate = \"40/s\"\nbackoff = \"20ms\"\n\
-             [[load]]\nkind = \"consume\"\nrate = \"10/s\"\nbackoff = \"20ms\"\n";
+    draft.load("produce", keys!(rate = "40/s", backoff = "20ms"));
+    draft.load("consume", keys!(rate = "10/s", backoff = "20ms"));
 }
 
 /// One node's metadata lag while records are deleted, and a leader then stops.
-fn stale_starts(chance: &mut Chance, out: &mut String, shape: &Shape) {
-    for (kind, own) in [("delete_records", "most = 3\nlists = true\n"), ("seek", "")] {
-        let _ = write!(
-            out,
-            "[[load]]\nkind = \"{kind}\"\nrate = \"30/s\"\ntimeout = \"300ms\"\n\
-             backoff = \"5ms\"\n{own}"
-        );
-    }
+fn stale_starts(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+    let common = keys!(rate = "30/s", timeout = "300ms", backoff = "5ms");
+    draft.load("delete_records", common.clone().and(keys!(most = 3, lists = true)));
+    draft.load("seek", common);
     let (lagging, at) = (1 + chance.below(shape.nodes - 1), 1000 + chance.below(1000));
-    let _ = write!(
-        out,
-        "[[fault]]\nkind = \"peer_link\"\nwhere = \"node {lagging}\"\npeer = \"controller\"\n\
-         shape = \"pair\"\neffect = \"stall\"\nway = \"in\"\nconnection = \"records\"\n\
-         when = \"{at}ms\"\nmend = \"1s..2s\"\n\
-         [[fault]]\nkind = \"process_stop\"\nwhere = \"node {}\"\n\
-         when = \"{}ms\"\nmend = \"200ms..1s\"\n",
-        if lagging > 1 { lagging - 1 } else { 2 },
-        at + 400
-    );
+    let aim = |node: u64, ms: u64| keys!(where = format!("node {node}"), when = format!("{ms}ms"));
+    let mut stall = keys!(kind = "peer_link", peer = "controller", shape = "pair", way = "in");
+    set!(stall, effect = "stall", connection = "records", mend = "1s..2s");
+    draft.faults.push(stall.and(aim(lagging, at)));
+    let stop = keys!(kind = "process_stop", mend = "200ms..1s");
+    draft.faults.push(stop.and(aim(if lagging > 1 { lagging - 1 } else { 2 }, at + 400)));
 }
 
 /// Returns whether the run takes any.
-fn cuts(chance: &mut Chance, out: &mut String, shape: &Shape) -> bool {
+fn cuts(chance: &mut Chance, draft: &mut Draft, shape: &Shape) -> bool {
     let interval_ms = chance.pick(&[100, 300, 1000]) * if shape.is_small { 1 } else { 5 };
     let kept = *chance.pick(&[0, 1, 1, 2, 2, 2, 2, 3]);
-    let broker = format!(
-        "[broker]\n\"remote.log.recovery.point.interval.ms\" = {interval_ms}\n\
-         \"remote.log.recovery.points\" = {kept}\n"
+    set!(
+        draft.broker,
+        "remote.log.recovery.point.interval.ms" = interval_ms,
+        "remote.log.recovery.points" = kept
     );
-    *out = out.replacen("[broker]\n", &broker, 1);
     kept > 0
 }
 
 /// Most runs end with a restore from the store or a take-over, and most of those with a fault.
-fn restore(chance: &mut Chance, out: &mut String, has_points: bool) {
-    if has_points && !out.contains("\ntool = ") {
+fn restore(chance: &mut Chance, draft: &mut Draft, has_points: bool) {
+    if has_points && !draft.head.contains_key("tool") {
         let tool = *chance.pick(&["bucket", "bucket", "bucket", "restore", "restore"]);
-        *out = out.replacen('\n', &format!("\ntool = \"{tool}\"\n"), 1);
+        set!(draft.head, tool = tool);
     }
-    let has = |tool: &str| out.contains(&format!("\ntool = \"{tool}\""));
+    let has = |tool: &str| draft.head.text("tool") == Some(tool);
     let is_bucket = has("bucket");
     if !is_bucket && !has("restore") && !has("backup_data") {
         return;
     }
-    *out += "[restore]\n";
     if !is_bucket && chance.odds(5, 6) {
         let age = chance.pick(&["0s", "500ms", "1s", "1s", "2s"]);
-        let _ = writeln!(out, "access = \"take_over\"\nage = \"{age}\"");
+        set!(draft.restore, access = "take_over", age = age);
     }
     // A restore has the most to decide when a point lacks its newest records.
     if chance.odds(2, 5) {
         let what = if is_bucket { "tail" } else { *chance.pick(&["tail", "chunk"]) };
-        let _ = writeln!(out, "loses = \"{what}\"\nwhich = \"all\"");
+        set!(draft.restore, loses = what, which = "all");
     } else if chance.odds(2, 3) {
-        let _ = write!(out, "loses = \"{}\"\n{}", chance.pick(&Kind::ALL).0, Damage::draw(chance));
+        set!(draft.restore, loses = chance.pick(&Kind::ALL).0);
+        draft.restore.extend(table(&Damage::draw(chance)));
     }
     let old_cluster = chance.pick(&["gone", "gone", "gone", "runs", "returns", "returns_later"]);
     let clock = chance.pick(&["0s", "0s", "10m", "200h"]);
     let [behind, lies, clean] = [2, 5, 3].map(|one_in| chance.odds(1, one_in));
-    let _ = writeln!(
-        out,
-        "old_cluster = \"{old_cluster}\"\nclock = \"{clock}\"\nbehind = {behind}\nlies = {lies}\n\
-         clean = {clean}"
+    set!(
+        draft.restore,
+        old_cluster = old_cluster,
+        clock = clock,
+        behind = behind,
+        lies = lies,
+        clean = clean
     );
 }
 
 /// Some cheap runs are tiered only so that they end with a damaged store. Few of the others have
 /// both chunks and a tail in one partition, or a recovery point that is later than their copy.
-fn salvage(chance: &mut Chance, out: &mut String, shape: &Shape) {
+fn salvage(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
     let is_cheap = shape.is_small && !shape.is_cluster();
-    if !is_cheap || shape.is_destructive || out.contains("\ntool = ") || !chance.odds(1, 2) {
+    if !is_cheap || shape.is_destructive || draft.head.contains_key("tool") || !chance.odds(1, 2) {
         return;
     }
-    let (tool, faults) = *chance.pick(&[
-        ("bucket", "loses = \"tail\"\nwhich = \"all\"\n"),
-        ("restore", "loses = \"chunk\"\naccess = \"take_over\"\nage = \"1s\"\n"),
-    ]);
-    let broker = "[broker]\n\"remote.log.recovery.point.interval.ms\" = 300\n";
-    *out =
-        out.replacen('\n', &format!("\ntool = \"{tool}\"\n"), 1).replacen("[broker]\n", broker, 1);
-    let _ = write!(
-        out,
-        "[[load]]\nkind = \"tiering\"\nrate = \"20/s\"\nsegment = 1024\nbackoff = \"20ms\"\n\
-         [[load]]\nkind = \"produce\"\nrate = \"30/s\"\nbackoff = \"20ms\"\n[restore]\n{faults}"
-    );
+    let (tool, faults) = match chance.odds(1, 2) {
+        true => ("bucket", keys!(loses = "tail", which = "all")),
+        false => ("restore", keys!(loses = "chunk", access = "take_over", age = "1s")),
+    };
+    draft.restore = faults;
+    set!(draft.head, tool = tool);
+    set!(draft.broker, "remote.log.recovery.point.interval.ms" = 300);
+    draft.load("tiering", keys!(rate = "20/s", segment = 1024, backoff = "20ms"));
+    draft.load("produce", keys!(rate = "30/s", backoff = "20ms"));
 }
 
 /// Losses, false successes, narrow links, foreign keys, and nodes with other settings.
-fn lasting_faults(chance: &mut Chance, out: &mut String, shape: &Shape) {
+fn lasting_faults(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
     for (kind, one_in) in [
         ("store_loses", 3),
         ("store_loses", 6),
@@ -219,41 +196,39 @@ fn lasting_faults(chance: &mut Chance, out: &mut String, shape: &Shape) {
         if chance.odds(1, one_in) {
             let mut own = own(chance, kind);
             if chance.odds(1, 4) {
-                let _ = writeln!(own, "on = \"{}\"", chance.pick(MARKS));
+                set!(own, on = chance.pick(MARKS));
             }
             let mend = *chance.pick(&["20ms..500ms", "500ms..3s"]);
-            write_fault(out, kind, 1 + chance.below(2), (500, shape.span_s), mend, &own);
+            draft.fault(kind, 1 + chance.below(2), (500, shape.span_s), mend, own);
         }
     }
     if chance.odds(1, 6) {
-        *out +=
-            "[[fault]]\nkind = \"store_lies\"\nhow = \"create\"\nwhen = \"0ms\"\nmend = \"100s\"\n";
+        draft.faults.push(keys!(kind = "store_lies", how = "create", when = "0ms", mend = "100s"));
     }
     // With fewer voters, the node on the copy could be the majority.
-    let may_shrink =
-        ["operator", "unclean"].iter().any(|load| out.contains(&format!("\"{load}\"")));
+    let may_shrink = draft.has(&["operator", "unclean"]);
     for finds in ["copy", "nothing"] {
         if chance.odds(1, 8) && (finds != "copy" || shape.is_cluster() && !may_shrink) {
-            let own = format!("finds = \"{finds}\"\n");
-            write_fault(out, "store_wrong", 1, (500, shape.span_s), "500ms..2s", &own);
+            let own = keys!(finds = finds);
+            draft.fault("store_wrong", 1, (500, shape.span_s), "500ms..2s", own);
         }
     }
 }
 
-fn faults(chance: &mut Chance, out: &mut String, shape: &Shape) {
+fn faults(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
     for _ in 0..chance.below(4) {
         let (own, mend) = (own(chance, "store_fails"), *chance.pick(&["20ms..500ms", "500ms..3s"]));
-        write_fault(out, "store_fails", 1 + chance.below(2), (0, shape.span_s), mend, &own);
+        draft.fault("store_fails", 1 + chance.below(2), (0, shape.span_s), mend, own);
     }
     if chance.odds(1, 8) {
-        write_fault(out, "store_wrong", 1, (500, shape.span_s), "500ms..2s", "");
+        draft.fault("store_wrong", 1, (500, shape.span_s), "500ms..2s", Table::new());
     }
     for _ in 0..chance.below(3) {
         let kind = *chance.pick(&["power_loss", "process_crash", "depose", "pause"]);
         if shape.allows(kind) {
-            let own = format!("{}on = \"{}\"\n", own(chance, kind), chance.pick(MARKS));
+            let own = own(chance, kind).and(keys!(on = chance.pick(MARKS)));
             let mend = *chance.pick(&["1ms..50ms", "700ms..1500ms"]);
-            write_fault(out, kind, 1 + chance.below(2), (0, shape.span_s), mend, &own);
+            draft.fault(kind, 1 + chance.below(2), (0, shape.span_s), mend, own);
         }
     }
 }

@@ -4,9 +4,10 @@
 //! Their clients are steady: one that died would hold up the others for longer than the run lasts.
 //! This has its own RNG stream, and comes last.
 
+use super::draft::{Draft, Keys, keys, set};
 use super::shape::Shape;
 use crate::chance::{Chance, Entity, Purpose};
-use toml::{Table, Value};
+use toml::Table;
 
 /// The workloads that stand for applications. The others time out on purpose, or are tools.
 const APPLICATIONS: &[&str] = &[
@@ -24,59 +25,53 @@ const APPLICATIONS: &[&str] = &[
     "transactions",
 ];
 
-/// By workload, its keys for Kafka's defaults.
-const DEFAULTS: &[(&str, &str)] = &[
-    ("consumer_groups", "steady = true\nsession = '45s'\nrebalance = '5m'"),
-    ("groups", "settles = '1h'\nsession = '45s'\nrebalance = '5m'"),
-    ("share", "steady = true\nlock = '30s'"),
-    ("streams", "steady = true\nrebalance = '5m'"),
-    ("transactions", "steady = true\nexpires = '60s'"),
-];
+/// A workload's keys for Kafka's defaults.
+fn defaults(kind: &str) -> Table {
+    match kind {
+        "consumer_groups" => keys!(steady = true, session = "45s", rebalance = "5m"),
+        "groups" => keys!(settles = "1h", session = "45s", rebalance = "5m"),
+        "share" => keys!(steady = true, lock = "30s"),
+        "streams" => keys!(steady = true, rebalance = "5m"),
+        "transactions" => keys!(steady = true, expires = "60s"),
+        _ => Table::new(),
+    }
+}
 
 /// A group in which one member stays and loses most assignments, while a busy one comes and goes.
 /// They are back quickly after a power loss.
-const MEMBERS: [&str; 2] = [
-    "rate = '40/s'\nloses = 50\nbackoff = '200ms'\ntimeout = '300ms'",
-    "rate = '400/s'\nbackoff = '1ms'\ntimeout = '300ms'",
-];
-
-fn table(text: &str) -> Table {
-    text.parse().expect("the swarm draws TOML")
+fn members(chance: &mut Chance) -> [Table; 2] {
+    let kind = match chance.below(5) {
+        0..3 => keys!(kind = "consumer_groups", assignor = "range"),
+        3 => keys!(kind = "consumer_groups"),
+        _ => keys!(kind = "streams"),
+    };
+    let common = kind.and(keys!(group = 6, timeout = "300ms"));
+    [keys!(rate = "40/s", loses = 50, backoff = "200ms"), keys!(rate = "400/s", backoff = "1ms")]
+        .map(|member| member.and(common.clone()))
 }
 
-pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
+pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
     let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX - 3), Purpose::Scenario);
     if !chance.odds(1, 4) {
         return;
     }
-    let mut scenario = table(out);
-    let Some(Value::Array(loads)) = scenario.get_mut("load") else { return };
-    let drawn = loads.len();
+    let drawn = draft.loads.len();
     // Single nodes are cheap, and have fewer causes for a delay.
     if shape.is_small && chance.odds(if shape.is_cluster() { 1 } else { 4 }, 4) {
-        const RANGE: &str = "kind = 'consumer_groups'\nassignor = 'range'";
-        let kind =
-            chance.pick(&[RANGE, RANGE, RANGE, "kind = 'consumer_groups'", "kind = 'streams'"]);
-        loads.extend(
-            MEMBERS.map(|member| Value::from(table(&format!("{kind}\ngroup = 6\n{member}")))),
-        );
+        draft.loads.extend(members(chance));
     }
-    for (n, load) in loads.iter_mut().filter_map(Value::as_table_mut).enumerate() {
+    for (n, load) in draft.loads.iter_mut().enumerate() {
         let kind = load["kind"].as_str().unwrap_or_default().to_owned();
         if n < drawn && APPLICATIONS.contains(&kind.as_str()) {
             load.insert("timeout".into(), "30s".into());
         }
         // Two processes that share an instance ID take turns only by their timeouts.
-        let is_contested = kind == "groups" && load.get("static") == Some(&Value::Boolean(true));
-        let keys = DEFAULTS.iter().filter(|(name, _)| *name == kind && !is_contested);
-        keys.for_each(|(_, keys)| load.extend(table(keys)));
+        let is_contested = kind == "groups" && load.is_true("static");
+        if !is_contested {
+            load.extend(defaults(&kind));
+        }
     }
-    if let Some(Value::Table(broker)) = scenario.get_mut("broker") {
-        broker.insert("group.consumer.session.timeout.ms".into(), 45_000.into());
-    }
+    set!(draft.broker, "group.consumer.session.timeout.ms" = 45_000);
     // A timeout may be waited out where a fault is the cause; `advances` has no such allowance.
-    scenario
-        .entry("check")
-        .or_insert_with(|| vec![table("kind = 'converged'\nwithin = '400s'")].into());
-    *out = scenario.to_string();
+    draft.checks.push(keys!(kind = "converged", within = "400s"));
 }

@@ -2,12 +2,12 @@
 //!
 //! It has its own RNG stream, so it changes no other draw of a seed.
 
-use super::draw::{load, own, write_fault};
+use super::draft::{Draft, Keys, keys, own, set};
+use super::draw::load;
 use super::queues;
 use super::shape::Shape;
 use crate::chance::{Chance, Entity, Purpose};
 use crate::load::{LOADS, tables};
-use std::fmt::Write;
 
 /// The rarest workloads and faults, each with the workload that it needs.
 const RARE: &[(&str, &str)] = &[
@@ -34,69 +34,55 @@ const RARE: &[(&str, &str)] = &[
     ("tokens", "produce"),
 ];
 
-pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
+pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
     let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX), Purpose::Features);
     if chance.odds(1, 12) {
-        expiring_table(chance, out, shape);
+        expiring_table(chance, draft, shape);
     }
     if chance.odds(1, if shape.is_destructive { 4 } else { 12 }) {
-        rare(chance, out, shape);
+        rare(chance, draft, shape);
     }
-}
-
-fn has(out: &str, kind: &str) -> bool {
-    out.contains(&format!("kind = \"{kind}\""))
-}
-
-/// Sets a broker key, whatever was drawn for it.
-pub(super) fn replace_key(out: &mut String, key: &str, value: u64) {
-    if let Some(at) = out.find(&format!("\n\"{key}\" = ")) {
-        let len = out[at + 1..].find('\n').expect("lines end");
-        out.replace_range(at..=at + len, "");
-    }
-    *out = out.replacen("[broker]\n", &format!("[broker]\n\"{key}\" = {value}\n"), 1);
 }
 
 /// A compacted topic that also has retention or DeleteRecords, and sometimes a share group.
-fn expiring_table(chance: &mut Chance, out: &mut String, shape: &Shape) {
+fn expiring_table(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
     let ms = *chance.pick(&[None, None, Some(300), Some(1000)]);
     let bytes = *chance.pick(&[None, None, Some(1500)]);
     let trims = if ms.or(bytes).is_none() { 10 } else { *chance.pick(&[0, 10]) };
     let (keys, clients) = (chance.pick(&[5, 20, 60]), 1 + chance.below(2));
     let (idempotent, fetch_bytes) = (chance.pick(&[0, 20]), chance.pick(&[500, 10_000]));
-    let _ = writeln!(
-        out,
-        "[[load]]\nkind = \"tables\"\nrate = \"30/s\"\nclients = {clients}\nbackoff = \"20ms\"\n\
-         timeout = \"1s\"\nkeys = {keys}\nsegment = \"50ms\"\ntombstones = \"0ms\"\n\
-         expires = \"500ms\"\nidempotent = {idempotent}\nfetch_bytes = {fetch_bytes}\n\
-         by_record = 50\ntrims = {trims}"
-    );
+    let mut own = keys!(rate = "30/s", clients = clients, backoff = "20ms", timeout = "1s");
+    set!(own, keys = keys, segment = "50ms", tombstones = "0ms", expires = "500ms");
+    set!(own, idempotent = idempotent, fetch_bytes = fetch_bytes, by_record = 50, trims = trims);
     if let Some(ms) = ms {
-        let _ = writeln!(out, "retention = \"{ms}ms\"");
+        set!(own, retention = format!("{ms}ms"));
     }
     if let Some(bytes) = bytes {
-        let _ = writeln!(out, "retention_bytes = {bytes}");
+        set!(own, retention_bytes = bytes);
     }
-    replace_key(out, "log.retention.check.interval.ms", if shape.is_small { 100 } else { 500 });
+    draft.load("tables", own);
+    set!(draft.broker, "log.retention.check.interval.ms" = if shape.is_small { 100 } else { 500 });
     let topic = tables::topic(50, 0) + &tables::Limits { ms, bytes, trims }.suffix();
-    *out = out.replace("sources = \"\"", &format!("sources = \"{topic}\""));
+    for members in draft.loads.iter_mut().filter(|load| load.text("sources") == Some("")) {
+        set!(members, sources = topic.as_str());
+    }
 }
 
 /// Three of the rarest features at once.
-fn rare(chance: &mut Chance, out: &mut String, shape: &Shape) {
+fn rare(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
     let fits = |(kind, company): &&(&str, &str)| {
-        shape.allows(kind) && has(out, company) && !has(out, kind)
+        shape.allows(kind) && draft.has(&[*company]) && !draft.has(&[*kind])
     };
     let mut kinds: Vec<&str> = RARE.iter().filter(fits).map(|(kind, _)| *kind).collect();
     for _ in 0..kinds.len().min(3) {
         let kind = kinds.swap_remove(chance.index(kinds.len()));
         if queues::DRAWN_HERE.contains(&kind) {
-            queues::add(chance, out, kind, (if kind == "streams" { 3 } else { 1 }, 10));
-        } else if let Some(row) = LOADS.iter().find(|row| row.name == kind) {
-            load(chance, out, row, shape);
+            queues::add(chance, draft, kind, (if kind == "streams" { 3 } else { 1 }, 10));
+        } else if LOADS.iter().any(|row| row.name == kind) {
+            draft.load(kind, load(chance, kind, shape));
         } else {
             let (own, times) = (own(chance, kind), 1 + chance.below(2));
-            write_fault(out, kind, times, (500, shape.span_s), "100ms..2s", &own);
+            draft.fault(kind, times, (500, shape.span_s), "100ms..2s", own);
         }
     }
 }

@@ -47,17 +47,17 @@ impl Tool {
         }
     }
 
-    /// The key's line for a swarm seed, or nothing. The tools' phase injects damage of its own, and
+    /// The key's value for a swarm seed, if any. The tools' phase injects damage of its own, and
     /// must know all that there is.
-    pub(super) fn draw(seed: u64, shape: &Shape) -> String {
+    pub(super) fn draw(seed: u64, shape: &Shape) -> Option<&'static str> {
         let mut chance = Chance::of(seed, Entity::Fault(u32::MAX), Purpose::Scenario);
         if shape.is_destructive || !chance.odds(1, ONE_IN) {
-            return String::new();
+            return None;
         }
         let names: &[&str] = match shape.is_cluster() {
             true => &["backup", "restore", "import"],
             false => &["backup", "backup_data", "backup_data", "restore", "import"],
         };
-        format!("tool = \"{}\"\n", chance.pick(names))
+        Some(*chance.pick(names))
     }
 }
