@@ -113,7 +113,8 @@ impl Common {
 
 impl FileArgs {
     fn body(&self, registry: &mut Registry) -> Result<Value> {
-        let of_extension = match self.file.extension().and_then(|ending| ending.to_str()) {
+        let extension = self.file.extension().map(|ending| ending.to_ascii_lowercase());
+        let of_extension = match extension.as_ref().and_then(|ending| ending.to_str()) {
             Some("avsc" | "avro") => Some("avro"),
             Some("proto") => Some("protobuf"),
             Some("json") => Some("json"),
@@ -122,6 +123,13 @@ impl FileArgs {
         let language = self.language.as_deref().or(of_extension);
         let language = language.context("the extension tells no language; add --type")?;
         let (schema, mut references) = (sordini_client::text::read(&self.file)?, Vec::new());
+        // As a JSON Schema, such a file would allow everything.
+        let is_body = |json: Value| json["schema"].is_string() && json.get("type").is_none();
+        ensure!(
+            self.language.is_some() || !serde_json::from_str(&schema).is_ok_and(is_body),
+            "the file is a registry's request body; extract the schema with `jq -r .schema`, or \
+             add --type if it is one"
+        );
         for (name, subject) in &self.references {
             let found = registry.get(&version_path(subject))?;
             references.push(json!({ "name": name, "subject": found["subject"],

@@ -39,6 +39,12 @@ pub fn bytes(text: &str) -> Option<i64> {
             }
         }
     };
+    // A fraction needs a unit, and is rounded down to whole bytes.
+    if let Some((whole, fraction)) = digits.split_once('.').filter(|_| factor > 1) {
+        let scaled = u128::from(format!("{whole}{fraction}").parse::<u64>().ok()?);
+        let divisor = 10_u128.checked_pow(fraction.len() as u32)?;
+        return i64::try_from(scaled * factor as u128 / divisor).ok();
+    }
     digits.parse::<i64>().ok().filter(|number| *number >= 0)?.checked_mul(factor)
 }
 

@@ -80,6 +80,8 @@ fn check_keys(all: &Properties, security: &Security, file: &Path) -> Result<()> 
     let (mut refused, mut unused) = (Vec::new(), Vec::new());
     for key in all.keys().map(String::as_str) {
         let is_used = match key.split('.').next().unwrap_or_default() {
+            // In Java this is only an upper bound, so ignoring it weakens nothing.
+            _ if key == "ssl.protocol" => false,
             "ssl" | "sasl" | "security" | "config" if !client_properties::is_supported(key) => {
                 refused.push(key);
                 continue;

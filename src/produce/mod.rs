@@ -188,6 +188,7 @@ fn send_lines(
     let template = Record { headers: &headers, partition: args.partition, ..Record::default() };
     let (pieces, size) = lines::read(args.file.as_ref(), args.raw)?;
     let mut progress = size.map(Progress::bytes);
+    let skips_blanks = args.json || args.value_schema.is_some() && !args.empty_is_null;
     let (mut done, mut number, mut keyless) = (0, 0_u64, 0);
     loop {
         let piece = match pieces.try_recv() {
@@ -203,7 +204,7 @@ fn send_lines(
         done += piece.len() as u64 + 1;
         for line in lines::split(&piece, args.raw) {
             number += 1;
-            if args.json && line.trim_ascii().is_empty() {
+            if skips_blanks && line.trim_ascii().is_empty() {
                 blanks.skip(number);
                 if blanks.is_full() {
                     producer.flush()?;
