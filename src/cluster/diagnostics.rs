@@ -9,14 +9,14 @@ use crate::cluster::visibility::Visibility;
 use crate::output::{Progress, complete, json_text, print, story};
 use crate::profile::{HIDDEN, is_secret, write_private};
 use crate::registry::Registry;
-use crate::{broker, group, quota, transaction};
+use crate::{broker, group, quota, store, transaction};
 use anyhow::{Context, Result};
 use clap::Args;
 use serde_json::{Map, Value, json};
-use sordini_client::admin::{ConfigResource, describe_topics};
+use sordini_client::admin::{ConfigResource, balance, describe_topics, mirror};
 use sordini_client::time::{now_ms, rfc3339};
 use sordini_client::{Cluster, check_code};
-use sordini_core::metadata::NodeId;
+use sordini_core::metadata::{FeatureLevel, NodeId};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -25,9 +25,9 @@ Examples:
   sordini diagnostics --output bundle.json
 
 The file has the nodes, configs, disk use, partitions, reassignments, groups with their lag, open
-transactions and quotas. Passwords, keys and the credentials in URLs are removed; the names of
-hosts, topics, groups and users are not. Logs are not included. What is unavailable or denied is
-listed under \"missing\", with exit code 3.";
+transactions, quotas, mirrors, the balancer and the object store. Passwords, keys and the
+credentials in URLs are removed; the names of hosts, topics, groups and users are not. Logs are not
+included. What is unavailable or denied is listed under \"missing\", with exit code 3.";
 
 /// `sordini diagnostics`
 #[derive(Args, Debug)]
@@ -107,6 +107,20 @@ pub fn run(args: &DiagnosticsArgs) -> Result<()> {
         Ok(transaction::list(cluster, true, wait, missing)?.into())
     });
     bundle.add("quotas", |_| Ok(json!(cluster.with_retries(wait, quota::all)?)));
+    let level = cluster.with_retries(wait, features::level);
+    if !level.is_ok_and(|level| level.is_none_or(|level| level < FeatureLevel::MIRRORING)) {
+        bundle.add("mirrors", |_| {
+            Ok(mirror::json::overview(&cluster.with_retries(wait, mirror::overview)?))
+        });
+        bundle.add("balancer", |_| match cluster.with_retries(wait, balance::status) {
+            Err(error) if error.is::<balance::Unsupported>() => Ok(Value::Null),
+            status => Ok(balance::json::status(&status?)),
+        });
+        bundle.add("store", |_| {
+            let survey = cluster.with_retries(wait, store::survey::take)?;
+            Ok(store::status::as_json(&survey, &store::issues::judge(&survey)))
+        });
+    }
     let mut hosts = vec![cluster.bootstrap_address().host.clone()];
     hosts.extend(cluster.nodes().into_iter().flatten().map(|(_, node)| node.host.clone()));
     for url in &args.http {

@@ -5,7 +5,7 @@ pub mod issues;
 mod job;
 mod moving;
 mod skip;
-mod status;
+pub mod status;
 pub mod survey;
 
 use anyhow::Result;

@@ -49,7 +49,7 @@ fn states(survey: &StoreSurvey) -> BTreeMap<i32, (&'static str, &str)> {
     known.chain(silent).chain(survey.down.iter().map(|node| (*node, ("down", "")))).collect()
 }
 
-fn as_json(survey: &StoreSurvey, issues: &Issues) -> Value {
+pub fn as_json(survey: &StoreSurvey, issues: &Issues) -> Value {
     let node = |(id, (state, detail))| json!({ "id": id, "state": state, "detail": detail });
     let findings = survey.statuses.iter().flat_map(|status| {
         status.findings.iter().map(
