@@ -1,15 +1,17 @@
 //! `sordini broker`: the dynamic configs of running brokers, and the removal of a stopped one.
 
 use crate::cli::BrokerArg;
+use crate::cluster::resize::survey::registered;
 use crate::cluster::visibility::Visibility;
-use crate::confirm::Confirm;
+use crate::confirm::{Confirm, announce};
 use crate::output::{count, json_text, print, remark, table, warn};
 use crate::units::setting;
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use serde_json::{Map, Value, json};
 use sordini_client::admin::ConfigResource;
-use sordini_client::{Cluster, check_code};
+use sordini_client::{Cluster, ErrorCode, check_code, error_code};
+use sordini_core::metadata::NodeId;
 use sordini_wire::message::describe_configs::DescribeConfigsResourceResult as Config;
 use sordini_wire::message::unregister_broker::UnregisterBrokerRequest;
 
@@ -40,6 +42,12 @@ pub struct ConfigArgs {
     /// Delete a dynamic config; may be repeated
     #[arg(long, value_name = "KEY")]
     unset: Vec<String>,
+    /// Only have the broker validate --set and --unset
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask, even if the environment overrides the chosen profile
+    #[arg(long, short, conflicts_with = "dry_run")]
+    yes: bool,
     /// Include the configs that have their defaults
     #[arg(long, requires = "node", conflicts_with_all = ["set", "unset"])]
     all: bool,
@@ -74,18 +82,32 @@ pub fn run(command: BrokerCommand) -> Result<()> {
 
 fn config(args: &ConfigArgs) -> Result<()> {
     let resource = args.node.map_or(ConfigResource::Cluster, ConfigResource::Broker);
-    let mut cluster = args.broker.connect()?;
-    if let changes @ 1.. = args.set.len() + args.unset.len() {
+    let (changes, dry_run) = (args.set.len() + args.unset.len(), args.dry_run);
+    let mut cluster = match changes == 0 || dry_run || args.yes {
+        true => args.broker.connect()?,
+        false => args.broker.connect_for(&format!("change the configs of {resource}"))?,
+    };
+    if changes > 0 {
+        announce();
         let source = if args.node.is_some() { SOURCE_BROKER } else { SOURCE_CLUSTER };
         let changes =
             changes - not_set(&args.unset, source, || resource.describe(&mut cluster, None));
         let set = args.set.iter().map(|(name, value)| (name.as_str(), Some(value.as_str())));
         let all = set.chain(args.unset.iter().map(|name| (name.as_str(), None)));
-        cluster.with_retries(args.broker.timeout(), |c| resource.alter(c, all.clone(), false))?;
-        return remark(
-            false,
-            &format!("{resource}: {} changed\n", count(changes as u64, "config")),
-        );
+        let alter = |cluster: &mut Cluster| resource.alter(cluster, all.clone(), dry_run);
+        if let Err(error) = cluster.with_retries(args.broker.timeout(), alter) {
+            // The broker's own message only says that it has another ID.
+            if let Some(node) = args.node
+                && error_code(&error) == Some(ErrorCode::INVALID_REQUEST)
+            {
+                let is_unknown =
+                    registered(&mut cluster).is_ok_and(|all| !all.contains(&NodeId(node)));
+                ensure!(!is_unknown, "there is no node {node}; `sordini cluster` lists them");
+            }
+            return Err(error);
+        }
+        let verb = if dry_run { "would change" } else { "changed" };
+        return remark(false, &format!("{resource}: {} {verb}\n", count(changes as u64, "config")));
     }
     if let Some(node) = args.node {
         let is_up = cluster.nodes()?.contains_key(&node);

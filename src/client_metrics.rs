@@ -1,6 +1,7 @@
 //! `sordini client-metrics`: subscriptions that make clients push their metrics (KIP-714).
 
 use crate::cli::BrokerArg;
+use crate::confirm::Immediate;
 use crate::output::{listing, remark, visible};
 use crate::units::duration;
 use anyhow::{Result, ensure};
@@ -48,6 +49,8 @@ pub enum ClientMetricsCommand {
         /// Name of the subscription
         name: String,
         #[command(flatten)]
+        mode: Immediate,
+        #[command(flatten)]
         broker: BrokerArg,
     },
 }
@@ -73,10 +76,13 @@ pub fn run(command: ClientMetricsCommand) -> Result<()> {
             }
             Ok(listing(json, &["name", "metrics", "interval ms", "match"], &rows)?)
         }
-        ClientMetricsCommand::Delete { name, broker } => {
-            let mut cluster = broker.connect()?;
+        ClientMetricsCommand::Delete { name, mode, broker } => {
+            let mut cluster = mode.connect(&broker, &format!("delete {name}"))?;
             let all = configured(&mut cluster, ResourceKind::ClientMetrics)?;
             ensure!(all.iter().any(|one| **one == name), "there is no subscription {name}");
+            if mode.dry_run {
+                return mode.preview("delete the subscription", [name]);
+            }
             alter_subscription(&mut cluster, &name, KEYS.into_iter().map(|key| (key, None)))?;
             remark(false, &format!("deleted the subscription {}\n", visible(&name)))
         }

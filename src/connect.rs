@@ -12,7 +12,6 @@ use sordini_client::client_properties::{self, Properties};
 use sordini_client::{Address, Brokers, ClientConfig, Cluster, Security};
 use sordini_wire::message::describe_cluster::DescribeClusterRequest;
 use std::fmt::Display;
-use std::io::{IsTerminal, stderr};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Once;
@@ -112,8 +111,7 @@ impl BrokerArg {
         let (cluster, doubt) = self.open()?;
         match doubt {
             Some(doubt) => confirm::despite(&doubt, action)?,
-            None if stderr().is_terminal() => eprintln!("on {}:", cluster.bootstrap_address()),
-            None => {}
+            None => confirm::announce(),
         }
         Ok(cluster)
     }

@@ -1,6 +1,7 @@
 //! `sordini quota`: limits for users, client IDs and addresses.
 
 use crate::cli::BrokerArg;
+use crate::confirm::Immediate;
 use crate::output::{json_text, print, remark, table, visible};
 use crate::units::setting;
 use anyhow::{Context, Result, ensure};
@@ -46,6 +47,8 @@ pub enum QuotaCommand {
         /// The quotas [default: all of this user, client ID or address]
         #[arg(value_name = "QUOTA")]
         keys: Vec<String>,
+        #[command(flatten)]
+        mode: Immediate,
         #[command(flatten)]
         entity: EntityArgs,
         #[command(flatten)]
@@ -123,14 +126,18 @@ pub fn run(command: QuotaCommand) -> Result<()> {
             all.retain(|one| wanted.iter().all(|(kind, name)| one.entity.get(kind) == Some(name)));
             Ok(print(&if json { json_text(json!(all)) } else { text(&all) })?)
         }
-        QuotaCommand::Delete { keys, entity, broker } => {
-            let (entity, mut cluster) = (entity.required()?, broker.connect()?);
+        QuotaCommand::Delete { keys, mode, entity, broker } => {
+            let (entity, mut cluster) =
+                (entity.required()?, mode.connect(&broker, "delete quotas")?);
             let quota = all(&mut cluster)?.into_iter().find(|quota| quota.entity == entity);
             let mut quota = quota.context("there is no such quota; see `sordini quota list`")?;
             for key in &keys {
                 ensure!(quota.quotas.contains_key(key), "{key} is not set; there is only {quota}");
             }
             quota.quotas.retain(|key, _| keys.is_empty() || keys.contains(key));
+            if mode.dry_run {
+                return mode.preview("delete", [quota.to_string()]);
+            }
             cluster.with_retries(broker.timeout(), |c| quota.alter(c, true))?;
             remark(false, &format!("deleted {}\n", visible(&quota.to_string())))
         }

@@ -4,17 +4,22 @@ use crate::broker::not_set;
 use crate::cli::BrokerArg;
 use crate::cluster::resize::{self, MoveArgs};
 use crate::cluster::status::list as nodes;
-use crate::output::{combine_errors, complete, count, json_text, print, story, table, visible};
+use crate::confirm::Immediate;
+use crate::output::{
+    combine_errors, complete, count, json_text, print, story, table, visible, warn,
+};
 use crate::trim;
 use crate::units::setting;
 use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
-use sordini_client::admin::{self, NewTopic, add_partitions, alter_configs, describe_configs};
+use sordini_client::admin::{self, ConfigResource, NewTopic, add_partitions, describe_configs};
 use sordini_client::offsets;
 use sordini_client::offsets::Start;
 use sordini_client::{BrokerError, Cluster, Topic, error_code};
 use sordini_core::config::remote::REMOTE_ENABLE;
+use sordini_core::metadata::members::nodes::is_true;
+use sordini_core::metadata::settings::DELETION_PROTECTION;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_configs::DescribeConfigsResourceResult;
 use sordini_wire::primitive::Str;
@@ -132,6 +137,8 @@ pub struct DeleteArgs {
     /// Do not fail if a topic does not exist
     #[arg(long)]
     if_exists: bool,
+    #[command(flatten)]
+    mode: Immediate,
     #[command(flatten)]
     broker: BrokerArg,
 }
@@ -381,14 +388,13 @@ fn alter(args: AlterArgs) -> Result<()> {
         !only_replicas || args.replicas.is_some(),
         "nothing to alter; pass --partitions N, --replicas N, --set KEY=VALUE or --unset KEY"
     );
-    let MoveArgs { dry_run, throttle, no_wait, json } = args.moves;
+    let MoveArgs { dry_run, throttle, no_wait, json, .. } = args.moves;
     ensure!(
         args.replicas.is_some() || !(no_wait || throttle.is_some()),
         "--throttle and --no-wait apply to --replicas only"
     );
-    ensure!(only_replicas || !dry_run, "--dry-run applies to --replicas alone");
     ensure!(only_replicas || !json, "--json applies to --replicas alone");
-    let mut cluster = args.broker.connect()?;
+    let mut cluster = args.moves.connect(&args.broker, &format!("alter {}", args.name))?;
     // Two requests: what may refuse the second is asked before the first, so that a refusal changes nothing.
     if let Some(partitions) = args.partitions.filter(|_| changes > 0) {
         add_partitions(&mut cluster, &args.name, partitions, true)?;
@@ -398,20 +404,34 @@ fn alter(args: AlterArgs) -> Result<()> {
         let changes = changes - not_set(&args.unset, SOURCE_TOPIC, describe);
         let set = args.set.iter().map(|(name, value)| (name.as_str(), Some(value.as_str())));
         let unset = args.unset.iter().map(|name| (name.as_str(), None));
-        alter_configs(&mut cluster, &args.name, set.chain(unset))?;
-        print(&format!("topic {}: {} changed\n", args.name, count(changes as u64, "config")))?;
+        ConfigResource::Topic(&args.name).alter(&mut cluster, set.chain(unset), dry_run)?;
+        let verb = if dry_run { "would change" } else { "changed" };
+        print(&format!("topic {}: {} {verb}\n", args.name, count(changes as u64, "config")))?;
     }
     if let Some(partitions) = args.partitions {
-        add_partitions(&mut cluster, &args.name, partitions, false)?;
-        print(&format!("topic {} now has {}\n", args.name, count(partitions as u64, "partition")))?;
+        add_partitions(&mut cluster, &args.name, partitions, dry_run)?;
+        let verb = if dry_run { "would have" } else { "now has" };
+        print(&format!("topic {} {verb} {}\n", args.name, count(partitions as u64, "partition")))?;
     }
     let set = |replicas| resize::set_replicas(&args.broker, &args.name, replicas, &args.moves);
     args.replicas.map_or(Ok(()), set)
 }
 
 fn delete(args: DeleteArgs) -> Result<()> {
-    let mut cluster = args.broker.connect_for(&format!("delete {}", args.names.join(", ")))?;
+    let mut cluster =
+        args.mode.connect(&args.broker, &format!("delete {}", args.names.join(", ")))?;
     let mut refused: Vec<anyhow::Error> = Vec::new();
+    if args.mode.dry_run {
+        let mut found = Vec::new();
+        for name in &args.names {
+            match check_deletable(&mut cluster, name) {
+                Ok(()) => found.push(name.clone()),
+                Err(error) if args.if_exists && is_missing(&error) => {}
+                Err(error) => refused.push(error),
+            }
+        }
+        return args.mode.preview("delete topic", found).and(combine_errors(refused));
+    }
     for (name, done) in admin::delete_topics(&mut cluster, &args.names)? {
         match done {
             Ok(()) => print(&format!("deleted topic {name}\n"))?,
@@ -422,6 +442,19 @@ fn delete(args: DeleteArgs) -> Result<()> {
         }
     }
     combine_errors(refused)
+}
+
+/// DeleteTopics has no dry run, so this finds only the refusals that a client can see.
+fn check_deletable(cluster: &mut Cluster, name: &str) -> Result<()> {
+    admin::describe_topic(cluster, name, false)?;
+    match describe_configs(cluster, name, Some(vec![DELETION_PROTECTION.into()])) {
+        Ok(all) => ensure!(
+            !all.iter().any(|one| one.value.as_deref().is_some_and(is_true)),
+            "{name} has {DELETION_PROTECTION}=true; unset that to delete it"
+        ),
+        Err(error) => warn(&format!("{name} may be protected: {}", story(&error))),
+    }
+    Ok(())
 }
 
 fn is_missing(error: &anyhow::Error) -> bool {

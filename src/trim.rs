@@ -1,6 +1,7 @@
 //! `sordini topic trim`: deletes the oldest records of a topic.
 
 use crate::cli::BrokerArg;
+use crate::confirm::Deferred;
 use crate::output::{combine_errors, complete, count, listing, remark};
 use anyhow::{Result, ensure};
 use clap::Args;
@@ -20,9 +21,8 @@ pub struct TrimArgs {
     /// Trim only this partition; may be repeated [default: all]
     #[arg(long, short)]
     partition: Vec<i32>,
-    /// Delete the records; without this option the command only previews the change
-    #[arg(long)]
-    execute: bool,
+    #[command(flatten)]
+    mode: Deferred,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -32,10 +32,8 @@ pub struct TrimArgs {
 
 /// Runs the command.
 pub fn run(args: &TrimArgs) -> Result<()> {
-    let mut cluster = match args.execute {
-        true => args.broker.connect_for(&format!("delete records of {}", args.name))?,
-        false => args.broker.connect()?,
-    };
+    let mut cluster =
+        args.mode.connect(&args.broker, &format!("delete records of {}", args.name))?;
     let (wanted, wait) = (&args.partition, args.broker.timeout());
     let (topic, ranges) =
         offsets::resolve_available(&mut cluster, &args.name, wanted, args.before, wait)?;
@@ -51,7 +49,7 @@ pub fn run(args: &TrimArgs) -> Result<()> {
     let (mut rows, mut errors, mut total) = (Vec::new(), Vec::new(), 0);
     for (index, OffsetRange { first, end, start }) in ranges {
         let mut start = start.max(first);
-        if args.execute && start > first {
+        if args.mode.executes() && start > first {
             match admin::delete_records(&mut cluster, &topic, index, start) {
                 Ok(log_start) => start = log_start,
                 Err(error) => {
@@ -68,7 +66,7 @@ pub fn run(args: &TrimArgs) -> Result<()> {
     let mut printed: Result<()> = Ok(());
     if args.json || !rows.is_empty() {
         let total = count(total, "offset");
-        let outcome = match args.execute {
+        let outcome = match args.mode.executes() {
             true => format!("trimmed {total} from {}", topic.name),
             false => format!("nothing was changed; add --execute to trim {total}"),
         };

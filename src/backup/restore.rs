@@ -46,6 +46,9 @@ pub struct RestoreArgs {
     /// Verify the source, run the checks, and show what would be lost. Nothing is written
     #[arg(long)]
     dry_run: bool,
+    /// Restore without asking, which is the default
+    #[arg(long = "yes", short = 'y', conflicts_with = "dry_run")]
+    _yes: bool,
     /// With --dry-run, print JSON
     #[arg(long, requires = "dry_run")]
     json: bool,

@@ -61,9 +61,6 @@ pub struct StartArgs {
     /// "replicas": [2, 3, 4]}]}
     #[arg(long, visible_alias = "reassignment-json-file", value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Do not ask or warn if a partition gets fewer replicas
-    #[arg(long, short)]
-    yes: bool,
     #[command(flatten)]
     moves: MoveArgs,
     #[command(flatten)]
@@ -166,10 +163,10 @@ fn start(mut args: StartArgs) -> Result<()> {
         ensure!(moves.insert(one.place(), one).is_none(), "{name} is given twice");
     }
     let moves = Vec::from_iter(moves.into_values().filter(|one| one.from != one.to));
-    match reduction(&moves).filter(|_| !args.yes) {
+    match reduction(&moves).filter(|_| !args.moves.yes) {
         Some(risk) if args.moves.dry_run => warn(&risk),
         Some(risk) => confirm::despite(&risk, "delete these replicas")?,
-        None => {}
+        None => confirm::announce(),
     }
     resize::execute(cluster, timeout, (&survey, &moves), &args.moves)
 }

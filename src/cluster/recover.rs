@@ -2,6 +2,7 @@
 
 use crate::cli::BrokerArg;
 use crate::cluster::visibility::Visibility;
+use crate::confirm::Deferred;
 use crate::output::{Progress, count, json_text, print, remark, size, story, table, visible};
 use anyhow::{Result, bail, ensure};
 use clap::Args;
@@ -49,9 +50,8 @@ pub struct RecoverArgs {
     /// Confirm that these nodes are stopped. Their replicas are deleted when they return
     #[arg(long, value_name = "NODES", value_delimiter = ',')]
     stopped: Vec<i32>,
-    /// Hold the elections; without it they are only shown
-    #[arg(long)]
-    execute: bool,
+    #[command(flatten)]
+    mode: Deferred,
     /// Print the partitions as JSON, after an election with the offsets at which they continue
     #[arg(long)]
     json: bool,
@@ -67,10 +67,7 @@ type Ends = BTreeMap<(Str, i32), i64>;
 
 /// Runs the command.
 pub fn run(args: &RecoverArgs) -> Result<()> {
-    let mut cluster = match args.execute {
-        true => args.broker.connect_for("hold unclean elections")?,
-        false => args.broker.connect()?,
-    };
+    let mut cluster = args.mode.connect(&args.broker, "hold unclean elections")?;
     let mut offline = selected(&mut cluster, args)?;
     offline.retain(|_, partition| partition.leader_id < 0);
     let (copies, mut ends) = (copies(&mut cluster, &offline)?, Ends::new());
@@ -108,7 +105,7 @@ fn recover(
         true => "--execute".to_owned(),
         false => format!("--stopped {} --execute", list(down.iter().copied())),
     };
-    if !args.execute {
+    if !args.mode.executes() {
         return say(&format!("\nnothing was changed; to proceed, add {confirmation}\n"));
     }
     ensure!(

@@ -46,6 +46,9 @@ pub struct MoveArgs {
     /// Show the whole plan, and change nothing
     #[arg(long)]
     pub dry_run: bool,
+    /// Do not ask, even if the change deletes replicas, or the environment overrides the profile
+    #[arg(long, short)]
+    pub yes: bool,
     /// Bytes per second that each node may send, and receive, for new replicas, such as 50M
     #[arg(long, value_name = "RATE", value_parser = rate)]
     pub throttle: Option<u64>,
@@ -55,6 +58,16 @@ pub struct MoveArgs {
     /// Print the plan as JSON
     #[arg(long)]
     pub json: bool,
+}
+
+impl MoveArgs {
+    /// Connects for an `action` that may delete records or replicas.
+    pub fn connect(&self, broker: &BrokerArg, action: &str) -> Result<Cluster> {
+        match self.yes || self.dry_run {
+            true => broker.connect().inspect(|_| crate::confirm::announce()),
+            false => broker.connect_for(action),
+        }
+    }
 }
 
 /// `sordini cluster rebalance`
@@ -99,7 +112,8 @@ pub struct AllowArgs {
 
 /// Evens out replicas and preferred leaders, or the load.
 pub fn rebalance(args: &RebalanceArgs) -> Result<()> {
-    let (mut cluster, timeout) = (args.broker.connect()?, args.broker.timeout());
+    let (mut cluster, timeout) =
+        (args.moves.connect(&args.broker, "rebalance")?, args.broker.timeout());
     let survey = Survey::take(&mut cluster, timeout)?;
     let pinned = survey.partitions.iter().filter(|partition| partition.layout.is_pinned).count();
     if pinned > 0 {
@@ -129,7 +143,8 @@ pub fn execute(
 
 /// Has the controller drain a node and remove it.
 pub fn decommission(args: &DecommissionArgs) -> Result<()> {
-    let (mut cluster, timeout) = (args.broker.connect()?, args.broker.timeout());
+    let (mut cluster, timeout) =
+        (args.moves.connect(&args.broker, "decommission")?, args.broker.timeout());
     let (id, node) = (args.node, NodeId(args.node));
     let mut survey = Survey::take(&mut cluster, timeout)?;
     let staying = survey.nodes.len() - 1;
@@ -391,7 +406,7 @@ mod tests {
     fn a_rate_has_an_optional_binary_suffix() {
         let rates = ["500", "2k", "50M", "1GiB"].map(|text| rate(text).unwrap());
         assert_eq!(rates, [500, 2 << 10, 50 << 20, 1 << 30]);
-        for wrong in ["", "0", "-1", "M", "1.5M", "5X", "99999999999G"] {
+        for wrong in ["", "0", "-1", "M", "1.5", "5X", "99999999999G"] {
             assert!(rate(wrong).is_err(), "{wrong}");
         }
     }

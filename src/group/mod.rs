@@ -8,12 +8,13 @@ mod share;
 mod streams;
 
 use crate::cli::BrokerArg;
+use crate::confirm::Immediate;
 use crate::output::{combine_errors, complete, json_text, print, story, table, visible};
-use anyhow::Result;
+use anyhow::{Result, anyhow};
 use clap::{Args, Subcommand};
 use describe::Lag;
 use serde_json::{Value, json};
-use sordini_client::admin::groups::list_available;
+use sordini_client::admin::groups::{self, list_available};
 use sordini_client::{BrokerError, Cluster, Partial, check_code};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::delete_groups::{DeletableGroupResult, DeleteGroupsRequest};
@@ -64,6 +65,8 @@ pub struct DeleteArgs {
     /// Do not fail if a group does not exist
     #[arg(long)]
     if_exists: bool,
+    #[command(flatten)]
+    mode: Immediate,
     #[command(flatten)]
     broker: BrokerArg,
 }
@@ -145,8 +148,21 @@ pub fn to_json((group, lag): &Listed) -> Value {
 }
 
 fn delete(args: DeleteArgs) -> Result<()> {
-    let mut cluster = args.broker.connect_for(&format!("delete {}", args.names.join(", ")))?;
+    let mut cluster =
+        args.mode.connect(&args.broker, &format!("delete {}", args.names.join(", ")))?;
     let wait = args.broker.timeout();
+    if args.mode.dry_run {
+        let (mut found, mut refused) = (Vec::new(), Vec::new());
+        for (name, group) in groups::describe(&mut cluster, named(&args.names), wait)? {
+            match group {
+                Ok(group) if group.members.is_empty() => found.push(name.to_string()),
+                Ok(_) => refused.push(anyhow!("{} has members; stop them first", visible(&name))),
+                Err(error) if args.if_exists && is_missing(&error) => {}
+                Err(error) => refused.push(error),
+            }
+        }
+        return args.mode.preview("delete group", found).and(combine_errors(refused));
+    }
     let done = cluster.call_coordinators(named(&args.names), wait, |link, groups_names| {
         let request = DeleteGroupsRequest { groups_names, ..Default::default() };
         let result = |r: DeletableGroupResult| {

@@ -4,6 +4,7 @@
 //! partition. An offset that the partition does not have becomes the nearest one that it has.
 
 use crate::cli::BrokerArg;
+use crate::confirm::Deferred;
 use crate::output::{complete, count, json_text, print, table, visible};
 use crate::topic::{Selection, selection};
 use anyhow::{Context, Result, bail, ensure};
@@ -46,9 +47,8 @@ pub struct ResetArgs {
     /// in which the group has an offset]
     #[arg(long = "topic", value_name = "TOPIC[:PARTITIONS]", value_parser = selection)]
     topics: Vec<Selection>,
-    /// Apply the change instead of previewing it
-    #[arg(long)]
-    execute: bool,
+    #[command(flatten)]
+    mode: Deferred,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -69,10 +69,8 @@ type Plan = BTreeMap<(Str, i32), Change>;
 
 /// Runs the command.
 pub fn run(args: ResetArgs) -> Result<()> {
-    let mut cluster = match args.execute {
-        true => args.broker.connect_for(&format!("reset the offsets of {}", args.name))?,
-        false => args.broker.connect()?,
-    };
+    let mut cluster =
+        args.mode.connect(&args.broker, &format!("reset the offsets of {}", args.name))?;
     let wait = args.broker.timeout();
     let name = Str::from(args.name.as_str());
     let group = describe(&mut cluster, &name, wait)?;
@@ -108,11 +106,11 @@ pub fn run(args: ResetArgs) -> Result<()> {
     };
     let in_use = group.filter(|group| !group.members.is_empty());
     let in_use = in_use.map(|group| visible(&busy(&name, &group)));
-    if let Some(why) = in_use.as_ref().filter(|_| args.execute) {
+    if let Some(why) = in_use.as_ref().filter(|_| args.mode.executes()) {
         bail!("{why}");
     }
     let (plan, missing) = plan(&mut cluster, &args, &committed, offline)?;
-    if args.execute && !plan.is_empty() {
+    if args.mode.executes() && !plan.is_empty() {
         let new = plan.iter().map(|(place, change)| (place.clone(), change.new)).collect();
         let set = if is_share { share_offsets::set } else { group_offsets::set };
         set(&mut cluster, &name, &new, wait).map_err(|error| {
@@ -127,7 +125,7 @@ pub fn run(args: ResetArgs) -> Result<()> {
     }
     show(&plan, args.json)?;
     match in_use {
-        _ if args.execute => {
+        _ if args.mode.executes() => {
             eprintln!("{} of {} set", count(plan.len() as u64, "offset"), visible(&name));
         }
         Some(why) => eprintln!("nothing was changed; --execute would fail: {why}"),

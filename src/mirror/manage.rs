@@ -1,11 +1,12 @@
 //! `sordini mirror pause`, `resume`, `delete` and `unfence`.
 
-use super::session::{Session, topics};
+use super::session::{Patterns, Session, topics};
 use crate::cli::BrokerArg;
+use crate::confirm::Immediate;
 use crate::output::{print, visible};
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use clap::Args;
-use sordini_client::admin::mirror::MirrorCommand;
+use sordini_client::admin::mirror::{MirrorCommand, TopicStatus};
 
 pub const PAUSE_EXAMPLES: &str = "\
 Examples:
@@ -51,6 +52,8 @@ pub struct ResumeArgs {
     #[arg(long)]
     skip: bool,
     #[command(flatten)]
+    mode: Immediate,
+    #[command(flatten)]
     selection: Selection,
 }
 
@@ -59,6 +62,8 @@ pub struct ResumeArgs {
 pub struct DeleteArgs {
     /// The mirror's name
     name: String,
+    #[command(flatten)]
+    mode: Immediate,
     #[command(flatten)]
     broker: BrokerArg,
 }
@@ -70,6 +75,8 @@ pub struct UnfenceArgs {
     #[arg(value_name = "TOPIC", required = true)]
     topics: Vec<String>,
     #[command(flatten)]
+    mode: Immediate,
+    #[command(flatten)]
     broker: BrokerArg,
 }
 
@@ -80,14 +87,28 @@ pub fn pause(Selection { name, patterns, broker }: &Selection) -> Result<()> {
 
 pub fn resume(args: &ResumeArgs) -> Result<()> {
     let Selection { name, patterns, broker } = &args.selection;
+    let mut session = Session::new(args.mode.connect(broker, "resume")?, broker.timeout())?;
+    if args.mode.dry_run {
+        let (selector, mut all) = (Patterns::new(patterns)?, session.status(name)?.topics);
+        all.retain(|t| ["paused", "failed"].contains(&t.state()) && selector.matches(&t.topic));
+        let verb = if args.skip { "resume, without what the source deleted," } else { "resume" };
+        return args.mode.preview(verb, all.into_iter().map(|one| one.topic));
+    }
     let (name, patterns) = (name.clone(), patterns.clone());
     let resume = MirrorCommand::Resume { name, patterns, skips: args.skip };
-    Ok(print(&format!("resumed {}\n", topics(Session::open(broker)?.run(&resume)?)))?)
+    Ok(print(&format!("resumed {}\n", topics(session.run(&resume)?)))?)
 }
 
-pub fn delete(DeleteArgs { name, broker }: &DeleteArgs) -> Result<()> {
-    let mut session = Session::open(broker)?;
+pub fn delete(DeleteArgs { name, mode, broker }: &DeleteArgs) -> Result<()> {
+    let cluster = mode.connect(broker, &format!("delete the mirror {name}"))?;
+    let mut session = Session::new(cluster, broker.timeout())?;
     let status = session.status(name)?;
+    if mode.dry_run {
+        let copy = |one: &TopicStatus| one.phase.is_copy().then(|| one.topic.clone());
+        let copies = Vec::from_iter(status.topics.iter().filter_map(copy));
+        ensure!(copies.is_empty(), "first stop or delete its copies: {}", topics(&copies));
+        return mode.preview("delete the mirror", [name.clone()]);
+    }
     if let Err(error) = session.run(&MirrorCommand::Delete { name: name.clone() }) {
         // An attempt whose response was lost may have deleted it.
         let is_gone =
@@ -101,7 +122,8 @@ pub fn delete(DeleteArgs { name, broker }: &DeleteArgs) -> Result<()> {
 }
 
 pub fn unfence(args: &UnfenceArgs) -> Result<()> {
-    let mut session = Session::open(&args.broker)?;
+    let cluster = args.mode.connect(&args.broker, "lift the fence")?;
+    let mut session = Session::new(cluster, args.broker.timeout())?;
     let overview = session.overview()?;
     for mirror in &overview.mirrors {
         let mut copies = mirror.topics.iter().filter(|topic| topic.phase.is_copy());
@@ -111,6 +133,10 @@ pub fn unfence(args: &UnfenceArgs) -> Result<()> {
                 "{topic} is not fenced, but a copy: `sordini mirror stop {name}` cuts over to it"
             );
         }
+    }
+    if args.mode.dry_run {
+        let fenced = overview.fenced.into_iter().map(|(topic, _)| topic);
+        return args.mode.preview("unfence", fenced.filter(|topic| args.topics.contains(topic)));
     }
     let (topics, by) = (args.topics.clone(), String::new());
     session.run(&MirrorCommand::Unfence { topics, by, attempt: 0 })?;

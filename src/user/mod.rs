@@ -5,6 +5,7 @@
 mod tokens;
 
 use crate::cli::BrokerArg;
+use crate::confirm::Immediate;
 use crate::output::{print, table, visible};
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -63,6 +64,8 @@ pub struct DeleteArgs {
     /// Also revoke their delegation tokens, which otherwise stay valid; needs a super user
     #[arg(long)]
     revoke_tokens: bool,
+    #[command(flatten)]
+    mode: Immediate,
     #[command(flatten)]
     broker: BrokerArg,
 }
@@ -139,7 +142,8 @@ fn list(args: &ListArgs) -> Result<()> {
 }
 
 fn delete(args: &DeleteArgs) -> Result<()> {
-    let mut cluster = args.broker.connect_for(&format!("delete {}", args.names.join(", ")))?;
+    let mut cluster =
+        args.mode.connect(&args.broker, &format!("delete {}", args.names.join(", ")))?;
     let request =
         DescribeUserScramCredentialsRequest { users: Some(Vec::new()), ..Default::default() };
     let known = cluster.call(&request)?;
@@ -157,6 +161,10 @@ fn delete(args: &DeleteArgs) -> Result<()> {
             mechanism: info.mechanism,
             ..Default::default()
         }));
+    }
+    if args.mode.dry_run {
+        let verb = if args.revoke_tokens { "delete, with its tokens, user" } else { "delete user" };
+        return args.mode.preview(verb, args.names.clone());
     }
     if !deletions.is_empty() {
         alter(&args.broker, AlterUserScramCredentialsRequest { deletions, ..Default::default() })?;

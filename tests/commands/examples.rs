@@ -75,6 +75,19 @@ fn whatever_is_listed_checked_or_previewed_can_be_json() {
     assert!(lacking.is_empty(), "add --json to {lacking:?}");
 }
 
+#[test]
+fn every_destructive_command_has_a_dry_run_and_takes_yes() {
+    let verbs = "delete delete-offsets trim reset alter recover decommission unregister abort \
+                 cancel expire apply restore move clean skip stop reverse unfence";
+    let mut all = commands("");
+    all.retain(|(name, _)| verbs.split(' ').any(|verb| name.rsplit(' ').next() == Some(verb)));
+    assert!(all.len() > 25, "only {} commands were found", all.len());
+    for (command, help) in all {
+        let options = help.split("\nExamples:").next().unwrap_or_default();
+        assert!(options.contains(" --dry-run") && options.contains(" --yes"), "{command}");
+    }
+}
+
 /// A shell in a directory with `admin.properties`.
 struct Session<'a> {
     dir: &'a Path,

@@ -6,11 +6,11 @@ use crate::broker::Broker;
 use crate::certificates::{AUTHORIZER, path};
 use crate::cluster::PROGRAM;
 use crate::http::{ask, exchange};
-use crate::metrics::HTTP;
+use crate::metrics::{HTTP, shown};
 use crate::nodes::{Layout, together};
 use crate::ports::reserve;
 use crate::process::{DEADLINE, skip, until};
-use crate::shell::{Shell, scratch, text};
+use crate::shell::{Shell, scratch, sordini, text};
 use crate::wire::Wire;
 use serde_json::{Value, json};
 use sordini_client::admin::{delete_topic_by_id, describe_topic};
@@ -239,6 +239,7 @@ fn results_about_all_topics_say_that_some_are_hidden() {
     for words in commands {
         expect(&shell, words, 0, "1 topic hidden by ACLs");
     }
+    expect(&shell, "diagnostics -o -", 0, "\"mirrors\": []");
     expect(&shell, "cluster --json", 0, "\"hidden_topics\": 1");
 }
 
@@ -301,4 +302,52 @@ fn a_change_of_acls_does_not_lock_its_author_out_halfway() {
     expect(&shell, "acl delete ANONYMOUS alter,create --cluster --yes", 0, "deleted 2 ACLs");
     assert!(!shell.ok("acl list").contains("create"));
     expect(&shell, "acl add ANONYMOUS alter --cluster", 1, "CLUSTER_AUTHORIZATION_FAILED");
+}
+
+#[test]
+fn a_dry_run_changes_nothing_and_yes_makes_the_change() {
+    let dir = scratch();
+    let shell = Shell::new(dir.path());
+    shell.fed("produce t", "a\nb\n");
+    shell.fed("user add alice", "secret\n");
+    shell.ok("group reset g --topic t --to 1 --yes");
+    shell.ok("quota set --user alice producer_byte_rate=1.5MiB");
+    expect(&shell, "quota list", 0, "1572864");
+    shell.ok("client-metrics set all --metrics *");
+    expect(&shell, "topic delete t --dry-run --json", 0, &shell.broker.addr.to_string());
+    expect(&shell, "topic delete other --dry-run", 1, "UNKNOWN_TOPIC");
+    expect(&shell, "broker config 9 --set log.retention.ms=1d", 1, "there is no node 9");
+    for (change, view) in [
+        ("group reset g --topic t --to 0", "group describe g"),
+        ("group delete g", "group list"),
+        ("user delete alice", "user list"),
+        ("quota delete --user alice", "quota list"),
+        ("client-metrics delete all", "client-metrics list"),
+        ("broker config --set log.retention.ms=1d", "broker config"),
+        ("topic alter t --set retention.ms=1h --partitions 2", "topic describe t"),
+        ("topic trim t --before end", "consume t"),
+        ("topic delete t", "topic list"),
+    ] {
+        let before = shell.ok(view);
+        shell.ok(&format!("{change} --dry-run"));
+        assert_eq!(shell.ok(view), before, "{change}");
+        shell.ok(&format!("{change} --yes"));
+        assert_ne!(shell.ok(view), before, "{change}");
+    }
+}
+
+#[test]
+fn a_request_body_is_not_taken_for_a_schema_nor_a_blank_line_for_a_record() {
+    let dir = scratch();
+    let shell = Shell { broker: Broker::start(&dir.path().join("data"), &HTTP) };
+    let url = format!("http://{}", shown(&shell.broker));
+    let register = |name: &str, schema: &str| {
+        let file = path(dir.path(), name);
+        fs::write(&file, schema).unwrap();
+        sordini(["schema", "register", "t-value", &file, "--registry", &url], "")
+    };
+    assert!(text(&register("a.json", r#"{"schema": "\"int\""}"#).stderr).contains("request body"));
+    assert!(register("A.AVSC", r#""int""#).status.success());
+    shell.fed(&format!("produce t --value-schema latest --registry {url}"), "1\n \n2\n\n");
+    assert_eq!(shell.ok(&format!("consume t --registry {url}")), "1\n2\n");
 }
