@@ -5,6 +5,7 @@ mod clients;
 mod reverse;
 mod secured;
 mod sources;
+mod verifying;
 
 use crate::broker::Broker;
 use crate::certificates::{AUTHORIZER, path};

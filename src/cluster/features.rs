@@ -125,7 +125,7 @@ pub fn is_sordini(cluster: &mut Cluster) -> Result<bool> {
     Ok(level(cluster)?.is_some())
 }
 
-fn versions_request() -> ApiVersionsRequest {
+pub fn versions_request() -> ApiVersionsRequest {
     ApiVersionsRequest {
         client_software_name: "sordini".into(),
         client_software_version: "1".into(),

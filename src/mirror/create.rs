@@ -73,11 +73,18 @@ pub struct UpdateArgs {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Part {
+pub enum Part {
     Offsets,
     Acls,
     Quotas,
     Schemas,
+}
+
+pub fn without(parts: &[Part]) -> Without {
+    let mut without = Without::default();
+    [without.offsets, without.acls, without.quotas, without.schemas] =
+        [Part::Offsets, Part::Acls, Part::Quotas, Part::Schemas].map(|part| parts.contains(&part));
+    without
 }
 
 fn rate(text: &str) -> Result<u64> {
@@ -95,14 +102,11 @@ pub fn create(args: &CreateArgs) -> Result<()> {
     if !no_probe {
         source.probe(brokers)?;
     }
-    let mut without = Without::default();
-    [without.offsets, without.acls, without.quotas, without.schemas] =
-        [Part::Offsets, Part::Acls, Part::Quotas, Part::Schemas].map(|p| args.without.contains(&p));
     let create = MirrorCommand::Create {
         name: name.clone(),
         source: addresses(brokers),
         throttle_bytes: throttle.unwrap_or(0),
-        without,
+        without: without(&args.without),
     };
     session.ask(&create, source.properties.as_ref())?;
     let of = reached(&check(&mut session, name)?);

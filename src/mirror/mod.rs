@@ -1,13 +1,17 @@
 //! `sordini mirror`: copies of another cluster's topics, the cut-over to them, and the way back.
 
+mod check;
 mod create;
 mod describe;
+mod findings;
 mod manage;
+mod pair;
 mod reverse;
 mod session;
 mod source;
 mod start;
 mod stop;
+mod verify;
 
 use anyhow::Result;
 use clap::Subcommand;
@@ -15,9 +19,11 @@ use clap::Subcommand;
 /// For the help text.
 pub const EXAMPLES: &str = "\
 Examples:
+  sordini mirror check --source kafka:9093 --source-config client.properties
   sordini mirror create old --source kafka:9093 --source-config client.properties
   sordini mirror start old 'orders.*' --wait
   sordini mirror describe old
+  sordini mirror verify old --source-config client.properties
   sordini mirror stop old 'orders.*'       the cut-over; --force after a disaster
   sordini mirror reverse old 'orders.*'    the way back
 
@@ -27,6 +33,9 @@ that matches whole topic names; without one, a command concerns all topics.";
 /// `sordini mirror`
 #[derive(Debug, Subcommand)]
 pub enum MirrorCommands {
+    /// Say what a mirror of a source would copy, and what not; nothing is changed
+    #[command(after_help = check::EXAMPLES)]
+    Check(check::CheckArgs),
     /// Name a source cluster, and check that the nodes can use it
     #[command(after_help = create::CREATE_EXAMPLES)]
     Create(create::CreateArgs),
@@ -45,6 +54,9 @@ pub enum MirrorCommands {
     /// Show the state and lag of each topic, failures, and what was not copied
     #[command(after_help = describe::EXAMPLES, visible_alias = "list")]
     Describe(describe::DescribeArgs),
+    /// Compare records, transaction outcomes and group offsets with the source's
+    #[command(after_help = verify::EXAMPLES)]
+    Verify(verify::VerifyArgs),
     /// Cut over: fence the source, copy its last records, and accept writes here
     #[command(after_help = stop::EXAMPLES)]
     Stop(stop::StopArgs),
@@ -62,12 +74,14 @@ pub enum MirrorCommands {
 /// Runs the command.
 pub fn run(command: &MirrorCommands) -> Result<()> {
     match command {
+        MirrorCommands::Check(args) => check::run(args),
         MirrorCommands::Create(args) => create::create(args),
         MirrorCommands::Update(args) => create::update(args),
         MirrorCommands::Start(args) => start::run(args),
         MirrorCommands::Pause(args) => manage::pause(args),
         MirrorCommands::Resume(args) => manage::resume(args),
         MirrorCommands::Describe(args) => describe::run(args),
+        MirrorCommands::Verify(args) => verify::run(args),
         MirrorCommands::Stop(args) => stop::run(args),
         MirrorCommands::Reverse(args) => reverse::run(args),
         MirrorCommands::Unfence(args) => manage::unfence(args),

@@ -6,8 +6,11 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use regex::bytes::{RegexSet, RegexSetBuilder};
 use sordini_client::Cluster;
 use sordini_client::admin::mirror::{
-    self, MirrorCommand, MirrorOverview, MirrorReply, MirrorStatus, SourceProperties,
+    self, MirrorCommand, MirrorOverview, MirrorReply, MirrorStatus, SourceProperties, Without,
 };
+use sordini_core::acl::Operation;
+use sordini_wire::message::describe_cluster::DescribeClusterRequest;
+use sordini_wire::message::metadata::{MetadataRequest, MetadataResponseTopic};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -40,6 +43,26 @@ impl Session {
     /// Repeats something that is safe to repeat, after disconnects and retriable errors.
     pub fn retry<T>(&mut self, act: impl FnMut(&mut Cluster) -> Result<T>) -> Result<T> {
         self.cluster.with_retries(self.timeout, act)
+    }
+
+    /// The IDs of the running brokers.
+    pub fn nodes(&mut self) -> Result<Vec<i32>> {
+        self.retry(|cluster| Ok(cluster.nodes()?.keys().copied().collect()))
+    }
+
+    /// Whether the cluster says that this login lacks an operation on it. Some do not tell.
+    pub fn lacks(&mut self, operation: Operation) -> bool {
+        let include_cluster_authorized_operations = true;
+        let new =
+            DescribeClusterRequest { include_cluster_authorized_operations, ..Default::default() };
+        let topics = Some(Vec::new());
+        let old =
+            MetadataRequest { topics, include_cluster_authorized_operations, ..Default::default() };
+        let bits = self.retry(|cluster| match cluster.version::<DescribeClusterRequest>() {
+            Ok(_) => Ok(cluster.call(&new)?.cluster_authorized_operations),
+            Err(_) => Ok(cluster.call(&old)?.cluster_authorized_operations),
+        });
+        bits.is_ok_and(|bits| bits != i32::MIN && bits & (1 << operation as i32) == 0)
     }
 
     pub fn overview(&mut self) -> Result<MirrorOverview> {
@@ -139,6 +162,14 @@ impl Patterns {
 
     pub fn matches(&self, topic: &str) -> bool {
         self.0.is_empty() || self.0.is_match(topic.as_bytes())
+    }
+}
+
+/// Whether a mirror wants this topic of its source. The registry's ignores the patterns.
+pub fn is_selected(topic: &MetadataResponseTopic, patterns: &Patterns, without: Without) -> bool {
+    match topic.name.as_deref() {
+        Some("_schemas") => !without.schemas,
+        name => !topic.is_internal && name.is_some_and(|name| patterns.matches(name)),
     }
 }
 

@@ -97,7 +97,7 @@ fn copy_group(
 }
 
 /// The committed offsets of groups, or the start offsets of share groups.
-fn read(
+pub fn read(
     session: &mut Session,
     groups: &BTreeSet<Str>,
     is_share: bool,

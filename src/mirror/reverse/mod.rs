@@ -4,24 +4,25 @@
 //! clusters, so the command continues wherever an earlier run has ended.
 
 mod diverged;
-mod groups;
+pub mod groups;
 mod kafka;
-mod records;
+pub mod records;
 mod sordini;
 
 use super::manage::Selection;
-use super::session::{Patterns, Session, no_mirror};
+use super::pair::Pair;
+use super::session::{Patterns, Session};
 use super::source::Source;
 use crate::confirm::Confirm;
 use crate::connect::Bootstrap;
-use crate::output::{json_text, print, remark, visible};
-use anyhow::{Context, Result, bail, ensure};
+use crate::output::{json_text, print, remark};
+use anyhow::{Result, bail};
 use clap::Args;
 use serde_json::{Value, json};
 use sordini_client::admin::mirror::{
-    Fence, MirrorCommand, MirrorReply, MirrorStatus, Phase, TopicEnds, TopicStatus,
+    Fence, MirrorCommand, MirrorReply, Phase, TopicEnds, TopicStatus,
 };
-use sordini_client::{Brokers, Str, check_code};
+use sordini_client::{Str, check_code};
 use sordini_core::acl::{ANY, Kind, Operation};
 use sordini_core::metadata::FeatureLevel;
 use sordini_wire::message::api_versions::ApiVersionsRequest;
@@ -72,48 +73,17 @@ pub struct ReverseArgs {
     selection: Selection,
 }
 
-/// The two clusters.
-struct Pair {
-    here: Session,
-    there: Session,
-    here_id: String,
-    there_id: String,
-    /// How this machine reaches the old cluster.
-    there_brokers: Brokers,
-    /// The mirror here, when the command began.
-    mirror: MirrorStatus,
-}
-
 pub fn run(args: &ReverseArgs) -> Result<()> {
     let Selection { name, patterns, broker } = &args.selection;
-    let (selector, mut here) = (Patterns::new(patterns)?, Session::open(broker)?);
-    let overview = here.overview()?;
-    let mirror = overview.mirrors.into_iter().find(|mirror| mirror.name == *name);
-    let mirror = mirror.with_context(|| no_mirror(name))?;
+    let selector = Patterns::new(patterns)?;
     let source = Source::read(args.source.as_ref(), args.source_config.as_deref())?;
-    ensure!(
-        source.properties.is_some() || !mirror.has_credentials,
-        "give the client properties for the old cluster with --source-config: the nodes do not \
-         reveal theirs"
-    );
-    let there_brokers = source.brokers.clone().map_or_else(|| mirror.source.parse(), Ok)?;
-    let there = broker.connect_to(&there_brokers, source.security()?);
-    let there = there.context("cannot reach the old cluster (--source, --source-config)")?;
-    let mut there = Session::new(there, broker.timeout())?;
-    let (here_id, there_id) = (cluster_id(&mut here)?, cluster_id(&mut there)?);
-    ensure!(
-        mirror.cluster_id.as_ref() == Some(&there_id),
-        "{} belongs to the cluster {}, which the mirror {name} has not copied from; correct --source",
-        there.cluster.bootstrap_address(),
-        visible(&there_id)
-    );
+    let pair = &mut Pair::open(broker, name, &source)?;
     let is_chosen = |t: &&TopicStatus| t.phase == Phase::Stopped && selector.matches(&t.topic);
-    let stopped = Vec::from_iter(mirror.topics.iter().filter(is_chosen).cloned());
-    let can_mirror = can_mirror(&mut there)?;
-    let pair = &mut Pair { here, there, here_id, there_id, there_brokers, mirror };
-    if can_mirror {
+    let stopped = Vec::from_iter(pair.mirror.topics.iter().filter(is_chosen).cloned());
+    if can_mirror(&mut pair.there)? {
         return sordini::run(pair, args, &stopped);
     }
+    let overview = pair.here.overview()?;
     let fenced = overview.fenced.into_iter().filter(|(topic, _)| selector.matches(topic));
     kafka::run(pair, args, &stopped, fenced.collect())
 }
@@ -123,11 +93,6 @@ fn no_match(name: &str) -> String {
         "no stopped topic of the mirror {name} matches. Only a topic that was cut over can be \
          reversed; `sordini mirror describe {name}` lists them"
     )
-}
-
-fn cluster_id(session: &mut Session) -> Result<String> {
-    let metadata = session.retry(|cluster| cluster.metadata(Some(Vec::new()), false))?;
-    Ok(metadata.cluster_id.context("the cluster has no ID")?.to_string())
 }
 
 fn can_mirror(session: &mut Session) -> Result<bool> {
