@@ -1066,6 +1066,51 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "the release of format 5",
     },
     Mutant {
+        id: "Z10",
+        change: "a node whose disk hangs counts as useful",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z11",
+        change: "any contact restarts the countdown of a node in a crash loop",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z12",
+        change: "a node without the store leads tiered partitions",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z13",
+        change: "a drained node holds the brake for shared causes",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z14",
+        change: "a drained node keeps its vote on the metadata",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z15",
+        change: "the downtime of the whole cluster counts as a node's absence",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z16",
+        change: "a late founder leaves a new cluster at feature level 1",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z17",
+        change: "the survivor of two replicas waits for a lost node",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z18",
+        change: "balance.mode=advise forgets that a node is lost",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
         id: "X01",
         change: "a leader keeps only each follower's first clean point, so tombstones stay",
         known_from: "any cache that only a restart refreshes",

@@ -43,6 +43,9 @@ impl FeatureLevel {
     pub const MIRRORING: FeatureLevel = FeatureLevel(4);
     /// The topic key `deletion.protection`, which earlier releases would not obey.
     pub const DELETION_PROTECTION: FeatureLevel = FeatureLevel(5);
+    /// One of two replicas is replaced when its node is lost. An earlier controller could not
+    /// complete that if the replacement fails too.
+    pub const PAIR_REPAIR: FeatureLevel = FeatureLevel(5);
     /// ACLs match subnets, which earlier releases store but ignore.
     pub const ACL_SUBNETS: FeatureLevel = FeatureLevel(5);
     /// The highest level that this build supports. Nothing may be gated on it, because it moves.
