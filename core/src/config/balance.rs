@@ -89,6 +89,11 @@ impl BalanceConfig {
         self.replacement_ms.map_or(Some(self.node_timeout_ms), |ms| u64::try_from(ms).ok())
     }
 
+    /// After what net time out of sync a node is lost. [`DEAD_REPLACEMENT`] can only lengthen it.
+    pub(crate) fn absence_ms(&self) -> u64 {
+        self.node_timeout_ms.max(self.lost_after_ms().unwrap_or(0))
+    }
+
     /// How long the controller watches a node itself before it trusts a stored time.
     pub fn watch_ms(&self) -> u64 {
         6 * self.interval_ms

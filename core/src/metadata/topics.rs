@@ -291,7 +291,9 @@ impl Admin<'_> {
             alive.clone().filter(|node| condition(node).is_some_and(|c| !c.is_impaired()));
         let healthy = healthy.filter(|node| !self.metadata().awaits_directory(**node));
         let marks = |node: &NodeId| self.metadata().balance().marks(*node);
-        let is_marked = |node: &NodeId| marks(node).is_some_and(|marks| marks.trouble.is_some());
+        let is_marked = |node: &NodeId| {
+            marks(node).is_some_and(|marks| marks.trouble.is_some() || marks.is_lost)
+        };
         let roomy = |most| healthy.clone().filter(move |n| self.partitions.fullness(**n) <= most);
         let mut tiers = [
             self.sites(roomy(0).filter(|node| !is_marked(node))),

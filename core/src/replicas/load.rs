@@ -19,6 +19,8 @@ use sordini_raft::NodeId;
 
 /// The median is that of at most so many syncs.
 const SYNCS_MAX: usize = 63;
+/// A sync that has taken so long is reported before it completes, ms.
+const HUNG_MS: u64 = 5000;
 /// A process has frozen if two ticks are so many slow syncs apart.
 const FREEZE_SYNCS: u64 = 20;
 /// A copy that does not gain on its producers is accelerated up to this factor.
@@ -204,7 +206,8 @@ impl LoadMeter {
         if ms >= config.interval_ms / 2 {
             self.syncs.sort_unstable();
             let median = self.syncs.get(self.syncs.len().saturating_sub(1) / 2);
-            self.summary.sync_us = median.copied().unwrap_or(0);
+            let hung_ms = self.sync_began.map(|at| now.ms_since(at)).filter(|ms| *ms >= HUNG_MS);
+            self.summary.sync_us = median.copied().or(hung_ms.map(|ms| 1000 * ms)).unwrap_or(0);
             self.summary.paused_percent = (100 * self.late_ms / ms).min(100);
             self.syncs.clear();
             (self.sync_count, self.late_ms, self.summed_at) = (0, 0, now);

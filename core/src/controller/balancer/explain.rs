@@ -70,14 +70,15 @@ impl View<'_> {
         };
         let mut all = Vec::new();
         for (node, verdict) in verdicts.iter() {
-            let is_absent = verdict.marks.unreachable_since_ms.is_some() && !verdict.marks.is_lost;
-            match (verdict.brake, self.config.lost_after_ms()) {
+            match (verdict.brake, self.countdown(*node, verdict)) {
                 (Some((goal, obstacle)), _) => all.push(entry(goal, obstacle, Some(*node))),
-                _ if !is_absent || self.metadata.is_leaving(*node) => {}
-                (None, None) => all.push(entry(Goal::Replication, Obstacle::Disabled, Some(*node))),
-                (None, Some(limit)) => {
-                    let left = duration(limit.saturating_sub(verdict.down_ms.unwrap_or(0)));
-                    let detail = format!("node {} is unreachable, and is lost in {left}", node.0);
+                (None, None) => {}
+                _ if self.config.lost_after_ms().is_none() => {
+                    all.push(entry(Goal::Replication, Obstacle::Disabled, Some(*node)));
+                }
+                (None, Some((state, left_ms))) => {
+                    let left = duration(left_ms);
+                    let detail = format!("node {} is {state}, and is lost in {left}", node.0);
                     let waiting = entry(Goal::Replication, Obstacle::Waiting, Some(*node));
                     all.push(Blocked { detail, ..waiting });
                 }
@@ -97,12 +98,11 @@ impl View<'_> {
         let (stored, mut all) = (self.stored(node), Vec::new());
         let mut add =
             |mark, is_in_effect, detail| all.push(NodeMark { mark, is_in_effect, detail });
-        if let Some(ms) = verdict.down_ms {
+        if verdict.marks.is_lost {
+            add(Mark::Lost, stored.is_lost, format!("it {}", self.loss(node, verdict)));
+        } else if let Some(ms) = verdict.down_ms {
             let detail = format!("it has been unreachable for {}", duration(ms));
-            match verdict.marks.is_lost {
-                true => add(Mark::Lost, stored.is_lost, detail),
-                false => add(Mark::Unreachable, stored.unreachable_since_ms.is_some(), detail),
-            }
+            add(Mark::Unreachable, stored.unreachable_since_ms.is_some(), detail);
         }
         let symptom = verdict.symptom.as_ref();
         match (stored.trouble, symptom) {
@@ -128,6 +128,8 @@ impl View<'_> {
 
     fn node_load(&self, verdicts: &Verdicts, node: &Node, load: Load) -> NodeLoad {
         let report = self.balancer.term.reports.of(node.id).filter(|_| node.disk.is_some());
+        // The planner has the traffic that a node would get if it were up.
+        let rate = |planned: u64| if node.is_up { planned } else { 0 };
         NodeLoad {
             node: node.id.0,
             rack: node.rack.clone().unwrap_or_default(),
@@ -140,9 +142,9 @@ impl View<'_> {
             stored_bytes: load.stored_bytes,
             replicas: load.replicas,
             leaders: load.leaders,
-            leader_rate: load.leader_rate,
-            request_rate: load.request_rate / 1000,
-            write_rate: load.write_rate,
+            leader_rate: rate(load.leader_rate),
+            request_rate: rate(load.request_rate) / 1000,
+            write_rate: rate(load.write_rate),
             sync_us: report.map_or(0, |report| report.syncs.value()),
             paused_percent: report.map_or(0, |report| report.pauses.value()),
         }

@@ -1,6 +1,7 @@
 //! Judges the nodes: which are lost, slow, flapping or failing, and whether a brake holds.
 
 use super::View;
+use super::absence::Service;
 use super::text::duration;
 use crate::base::balance::{Goal, Mark, Mode, Obstacle};
 use crate::config::balance::DEAD_REPLACEMENT;
@@ -75,9 +76,11 @@ impl View<'_> {
             )
         };
         let mut verdicts: Verdicts = nodes().map(observe).collect();
-        // A node that is lost is accounted for, and must not keep the next one from being replaced.
+        // A fault that is being handled must not keep the next node from being replaced.
         let is_gone = |node: NodeId, verdict: &Verdict| {
-            verdict.marks.is_lost && verdict.down_ms.is_some() || self.metadata.is_leaving(node)
+            verdict.marks.is_lost
+                || mutant!(Z13, verdict.marks.is_draining, false)
+                || self.metadata.is_leaving(node)
         };
         let members = verdicts.iter().filter(|(node, verdict)| !is_gone(**node, verdict));
         let (mut count, mut affected, mut racks) =
@@ -87,12 +90,14 @@ impl View<'_> {
         for (node, verdict) in members {
             let report = self.balancer.term.reports.of(*node);
             let is_down = verdict.down_ms.is_some();
+            let service = self.balancer.watch.of(*node).absence.service;
             let is_ill = verdict.marks.trouble.is_some()
+                || service == Service::Stalled
                 || report.is_some_and(|report| report.syncs.is_suspect())
                 || verdict.symptom.as_ref().is_some_and(|symptom| symptom.is_lasting);
             (count, affected) = (count + 1, affected + usize::from(is_down || is_ill));
             let was_slow = report.is_some_and(|report| report.syncs.was_excessive());
-            doubtful += usize::from(is_down || is_ill || was_slow);
+            doubtful += usize::from(is_down || is_ill || was_slow || service == Service::Behind);
             if let Some(rack) = &verdict.rack {
                 let (all, down) = racks.entry(rack.clone()).or_default();
                 (*all, *down) = (*all + 1, *down + usize::from(is_down));
@@ -106,9 +111,10 @@ impl View<'_> {
             let is_rack_down = rack.is_some_and(|(all, down)| *all > 1 && all == down);
             let brake = match mutant!(V07, is_rack_down, false) {
                 true => Some(Obstacle::RackDown),
+                false if verdict.down_ms.is_none() && may_be_shared => Some(Obstacle::SharedCause),
                 false => is_shared.then_some(Obstacle::SharedCause),
             };
-            self.judge_absence(*node, verdict, brake.filter(|_| !self.config.forces_replacement()));
+            self.judge_absence(*node, verdict, brake);
             self.judge_trouble(*node, verdict, (is_shared, may_be_shared));
             // A controller that starts while a rack is down must know which nodes it has.
             if rack.is_some_and(|(all, _)| *all > 1) {
@@ -119,7 +125,7 @@ impl View<'_> {
     }
 
     /// The stored time bridges elections. What this node has seen bounds it from both sides, since
-    /// a clock may have jumped.
+    /// a clock may have jumped. So does the longest uptime, since all nodes may have been stopped.
     fn down_ms(&self, node: NodeId) -> Option<u64> {
         let (seen, now) = (self.balancer.watch.of(node), self.now);
         if seen.is_up {
@@ -128,7 +134,11 @@ impl View<'_> {
         let since =
             self.metadata.balance().marks(node).and_then(|marks| marks.unreachable_since_ms);
         let stored = since.map_or(0, |since| now.wall.0.saturating_sub(since).max(0) as u64);
-        let at_most = seen.up_at.map_or(u64::MAX, |at| now.mono.ms_since(at));
+        let at_most = match seen.up_at {
+            Some(at) => now.mono.ms_since(at),
+            None if self.metadata.balance().is_lost(node) => u64::MAX,
+            None => mutant!(Z15, self.balancer.term.reports.uptime_ms(now.mono), u64::MAX),
+        };
         let down_ms = stored.min(at_most).max(seen.down_ms(now.mono));
         Some(mutant!(V05, down_ms, {
             down_ms.min(self.balancer.term.began.map_or(0, |at| now.mono.ms_since(at)))
@@ -138,24 +148,60 @@ impl View<'_> {
     fn judge_absence(&self, node: NodeId, verdict: &mut Verdict, brake: Option<Obstacle>) {
         let (config, seen, marks) =
             (&self.config, self.balancer.watch.of(node), &mut verdict.marks);
-        let Some(down_ms) = verdict.down_ms else {
-            (marks.unreachable_since_ms, marks.is_lost, marks.rack) = (None, false, None);
-            return;
-        };
         let (watched_ms, limit) = (seen.down_ms(self.now.mono), config.lost_after_ms());
-        let is_due = |limit: u64| {
+        let is_dead = limit.is_some_and(|limit| {
             seen.down_since.is_some()
-                && down_ms >= limit
+                && verdict.down_ms >= Some(limit)
                 && watched_ms >= limit.min(config.watch_ms())
-        };
-        marks.is_lost &= limit.is_some();
-        if !marks.is_lost && limit.is_some_and(is_due) && !self.metadata.is_leaving(node) {
+        });
+        let is_useless = limit.is_some() && seen.absence.left_ms(config.absence_ms()) == Some(0);
+        marks.is_lost &= !(seen.is_up && seen.absence.has_recovered(config.absence_ms()));
+        if !marks.is_lost && (is_dead || is_useless) && !self.metadata.is_leaving(node) {
+            let brake = brake.filter(|_| !(is_dead && config.forces_replacement()));
             verdict.brake = brake.map(|obstacle| (Goal::Replication, obstacle));
             marks.is_lost = brake.is_none();
         }
-        if marks.is_lost || watched_ms >= config.interval_ms {
-            marks.unreachable_since_ms.get_or_insert(self.now.wall.0 - down_ms as i64);
-            marks.rack.clone_from(&verdict.rack);
+        match verdict.down_ms {
+            None => (marks.unreachable_since_ms, marks.rack) = (None, None),
+            Some(down_ms) if marks.is_lost || watched_ms >= config.interval_ms => {
+                marks.unreachable_since_ms.get_or_insert(self.now.wall.0 - down_ms as i64);
+                marks.rack.clone_from(&verdict.rack);
+            }
+            Some(_) => {}
+        }
+    }
+
+    /// Why a node is lost, as a predicate.
+    pub(super) fn loss(&self, node: NodeId, verdict: &Verdict) -> String {
+        let absence = self.balancer.watch.of(node).absence;
+        let lasted = duration(absence.lasted_ms);
+        match (verdict.down_ms, absence.service) {
+            (Some(ms), _) if Some(ms + self.config.interval_ms) >= self.config.lost_after_ms() => {
+                format!("has been unreachable for {}", duration(ms))
+            }
+            (_, Service::Stalled) => format!("has had a hung disk or hung workers for {lasted}"),
+            (_, Service::Behind) if absence.lasted_ms >= self.config.absence_ms() => {
+                format!("has been out of sync for {lasted}")
+            }
+            _ => "has been down or out of sync most of the time".to_owned(),
+        }
+    }
+
+    /// For a node that is on its way to being lost: what it is, and the time left.
+    pub(super) fn countdown(&self, node: NodeId, verdict: &Verdict) -> Option<(&'static str, u64)> {
+        let (config, absence) = (&self.config, self.balancer.watch.of(node).absence);
+        let left_ms = absence.left_ms(config.absence_ms())?;
+        match absence.service {
+            _ if verdict.marks.is_lost || self.metadata.is_leaving(node) => None,
+            Service::Down if verdict.marks.unreachable_since_ms.is_some() => {
+                let limit = config.lost_after_ms().unwrap_or(u64::MAX);
+                Some(("unreachable", left_ms.min(limit.saturating_sub(verdict.down_ms?))))
+            }
+            Service::Stalled => Some(("stalled", left_ms)),
+            Service::Behind if absence.lasted_ms >= config.watch_ms() => {
+                Some(("out of sync", left_ms))
+            }
+            _ => None,
         }
     }
 
@@ -252,7 +298,9 @@ impl View<'_> {
         if config.mode == Mode::Off && !config.replaces() {
             (new.unreachable_since_ms, new.rack) = (None, None);
         }
-        new.is_lost &= config.replaces() && (old.is_lost || !config.is_paused);
+        // A loss outlasts the mode, or the dead node would be due to vote again.
+        let stays_lost = old.is_lost && mutant!(Z18, true, config.replaces());
+        new.is_lost &= stays_lost || config.replaces() && !config.is_paused;
         new.is_draining &= old.is_draining || !config.is_paused;
         if !config.pursues(Goal::Leaders) || config.is_paused && old.trouble.is_none() {
             (new.trouble, new.is_draining) = (None, false);
@@ -263,17 +311,23 @@ impl View<'_> {
     }
 
     /// What has become of a node, and whether that deserves a warning.
-    fn describe(&self, old: &NodeMarks, new: &NodeMarks, verdict: &Verdict) -> (String, bool) {
+    fn describe(
+        &self,
+        node: NodeId,
+        old: &NodeMarks,
+        new: &NodeMarks,
+        verdict: &Verdict,
+    ) -> (String, bool) {
         let cause = verdict.symptom.as_ref().map_or("", |symptom| &symptom.detail);
         let down = duration(verdict.down_ms.unwrap_or(0));
         match new.trouble {
             _ if new.is_lost && !old.is_lost => {
-                let key = match self.config.forces_replacement() {
+                let key = match self.config.forces_replacement() && verdict.down_ms.is_some() {
                     true => DEAD_REPLACEMENT,
                     false => "balance.node.timeout.ms",
                 };
                 let what = "its replicas move to other nodes, and so does its vote on the metadata";
-                (format!("has been unreachable for {down} ({key}): {what}"), true)
+                (format!("{} ({key}): {what}", self.loss(node, verdict)), true)
             }
             Some(mark) if new.is_draining && !old.is_draining => {
                 let (mark, since) = (mark.name(), duration(self.age_ms(new.since_ms)));
@@ -301,6 +355,7 @@ impl View<'_> {
             _ if old.unreachable_since_ms.is_none() && new.unreachable_since_ms.is_some() => {
                 (format!("has been unreachable for {down}"), false)
             }
+            _ if old.is_lost && !new.is_lost => ("has recovered".into(), false),
             Some(_) if new.until_ms > old.until_ms => {
                 ("stays marked, since its last syncs were slow".into(), false)
             }
@@ -332,7 +387,7 @@ impl Controller {
             if marks == old {
                 continue;
             }
-            let (detail, is_grave) = view.describe(&old, &marks, verdict);
+            let (detail, is_grave) = view.describe(*node, &old, &marks, verdict);
             ctx.facts.extend(is_grave.then(|| Fact::Warning(format!("node {} {detail}", node.0))));
             loses |= marks.is_lost && !old.is_lost;
             demotes |= marks.trouble.is_some() && old.trouble.is_none();

@@ -5,6 +5,8 @@
 //! [`moves`] it begins as nodes have slots for them. Only marks and moves are stored. A new
 //! controller collects reports, and plans again.
 
+mod absence;
+mod census;
 mod explain;
 mod marks;
 mod moves;

@@ -3,7 +3,7 @@
 
 use super::Balancer;
 use super::watch::Watch;
-use crate::base::Condition;
+use crate::base::{Backoff, Condition};
 use crate::config::balance::BalanceConfig;
 use crate::context::Local;
 use crate::controller::Controller;
@@ -18,8 +18,8 @@ use sordini_log::{LogId, Mono, Now};
 use sordini_mutant::mutant;
 use std::sync::Arc;
 
-/// A missing report is requested again after so long, ms.
-const RETRY_MS: u64 = 300;
+/// When a missing report is requested again.
+const RETRY: Backoff = Backoff::new(300, 1000).with_growth(150);
 /// Plans wait so long for a node that is up and has not reported, ms.
 const WAIT_MS: u64 = 3000;
 /// A report is current for three intervals and so much longer, ms.
@@ -113,8 +113,8 @@ pub(super) struct Report {
     /// The report that is arriving, unless a slice was lost: its number, the next index, its logs
     /// and their size.
     arriving: Option<(u64, u64, Vec<LogLoad>, u64)>,
-    /// When it was asked, until a complete report has come.
-    asked_at: Option<Mono>,
+    /// When it is asked again, from a request until a complete report has come.
+    retry: Option<Backoff>,
     is_wanted: bool,
     /// Since when it has been up without a current report.
     missing_since: Option<Mono>,
@@ -137,6 +137,8 @@ pub(super) struct Reports {
     nodes: BTreeMap<NodeId, Report>,
     /// When all nodes were last asked.
     pub polled_at: Option<Mono>,
+    /// The longest uptime that a node has reported, and when that was.
+    uptime: Option<(u64, Mono)>,
 }
 
 impl Reports {
@@ -146,6 +148,11 @@ impl Reports {
 
     pub fn disk(&self, node: NodeId) -> Option<Disk> {
         self.of(node)?.disk()
+    }
+
+    /// For how long the cluster is known to have been running.
+    pub fn uptime_ms(&self, now: Mono) -> u64 {
+        self.uptime.map_or(0, |(ms, at)| ms.saturating_add(now.ms_since(at)))
     }
 
     /// Returns whether a report is complete.
@@ -170,10 +177,13 @@ impl Reports {
         let Some(node) = slice.node else { return false };
         let Some((.., logs, bytes)) = known.arriving.take() else { return false };
         (known.node, known.at, known.logs) = (node, now, Some((Arc::new(logs), bytes)));
-        (known.asked_at, known.missing_since) = (None, None);
+        (known.retry, known.missing_since) = (None, None);
         known.pauses.latest = Some((node.paused_percent, now));
         if node.sync_us > 0 {
             known.syncs.latest = Some((node.sync_us, now));
+        }
+        if node.uptime_ms > self.uptime_ms(now) {
+            self.uptime = Some((node.uptime_ms, now));
         }
         true
     }
@@ -188,6 +198,8 @@ impl Reports {
                 std::mem::replace(&mut known.condition, seen.condition) != seen.condition;
             known.is_up = seen.is_up;
             if !seen.is_up || now.ms_since(known.at) > 3 * config.interval_ms + GRACE_MS {
+                // What is missing from now on is requested without delay.
+                known.retry = known.retry.filter(|_| seen.is_up && known.logs.is_none());
                 known.logs = None;
             }
             let is_missing = seen.is_up && known.logs.is_none();
@@ -223,13 +235,10 @@ impl Reports {
             self.polled_at = Some(now);
         }
         for (node, known) in self.nodes.iter_mut().filter(|(_, known)| known.is_up) {
-            let is_lost = match known.asked_at {
-                Some(at) if known.logs.is_none() => now.ms_since(at) >= RETRY_MS,
-                Some(at) => now.ms_since(at) >= WAIT_MS,
-                None => known.logs.is_none(),
-            };
+            let is_lost = known.retry.map_or(known.logs.is_none(), |retry| retry.is_due(now));
             if std::mem::take(&mut known.is_wanted) || is_due || is_lost {
-                known.asked_at = Some(now);
+                let first = if known.logs.is_none() { RETRY } else { Backoff::fixed(WAIT_MS) };
+                known.retry.get_or_insert(first).schedule(now);
                 match *node == local.me() {
                     true => replicas.load.request(local, *node, now),
                     false => peers.route(*node, Frame::Load(LoadMessage::Request)),
@@ -249,7 +258,7 @@ impl Reports {
     pub fn is_answered(&self, config: &BalanceConfig, now: Mono) -> bool {
         let wait_ms = WAIT_MS.min(config.interval_ms / 2);
         self.polled_at.is_some_and(|at| now.ms_since(at) >= wait_ms)
-            || self.nodes.values().all(|known| !known.is_up || known.asked_at.is_none())
+            || self.nodes.values().all(|known| !known.is_up || known.retry.is_none())
     }
 
     /// The lists as they are now. A plan keeps them, since they belong to the disks that it has.

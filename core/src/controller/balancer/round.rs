@@ -70,7 +70,9 @@ impl View<'_> {
                     && marks.trouble.is_none()
                     && !self.metadata.is_demoted_by_hand(id),
                 is_steady: mutant!(V03, is_steady, is_steady && !seen.has_been_down),
-                is_unfit: marks.trouble.is_some() || verdict.down_ms >= Some(config.watch_ms()),
+                is_unfit: marks.trouble.is_some()
+                    || marks.is_lost
+                    || verdict.down_ms >= Some(config.watch_ms()),
                 disk: self.balancer.term.reports.disk(id),
                 ..Node::default()
             }

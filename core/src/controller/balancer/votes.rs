@@ -30,6 +30,7 @@ impl View<'_> {
         let is_fit = |node: &NodeId| {
             watch.of(*node).is_healthy_for(self.now.mono, self.config.interval_ms)
                 && self.metadata.balance().marks(*node).is_none_or(|marks| marks.trouble.is_none())
+                && !self.metadata.balance().is_lost(*node)
                 && !self.metadata.is_leaving(*node)
         };
         let learners =

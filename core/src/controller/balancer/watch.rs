@@ -1,5 +1,8 @@
 //! What this node has seen of the others. Every node keeps it, so a new controller has a history.
 
+use super::Balancer;
+use super::absence::{Absence, Service};
+use super::census::{Census, Count};
 use crate::base::Condition;
 use crate::base::episodes::Episodes;
 use crate::config::balance::BalanceConfig;
@@ -9,7 +12,11 @@ use crate::peers::Peers;
 use crate::replicas::Replicas;
 use sordini_btree::BTreeMap;
 use sordini_log::Mono;
+use sordini_mutant::mutant;
 use sordini_raft::NodeId;
+
+/// Of a longer time between two ticks, this process has watched only so much, ms.
+const TICK_MS_MAX: u64 = 1000;
 
 /// One node.
 #[derive(Clone, Debug, Default)]
@@ -25,6 +32,7 @@ pub(super) struct Seen {
     pub healthy_since: Option<Mono>,
     /// Its disappearances without a shutdown.
     pub outages: Episodes,
+    pub absence: Absence,
     #[allow(dead_code)] // only a planted bug reads it
     pub has_been_down: bool,
 }
@@ -37,6 +45,20 @@ impl Seen {
     pub fn is_healthy_for(&self, now: Mono, ms: u64) -> bool {
         self.healthy_since.is_some_and(|since| now.ms_since(since) >= ms)
     }
+
+    fn service(&self, count: Count, is_lost: bool) -> Service {
+        // Moving some replicas of a lost node away must not make it look recovered.
+        let tolerated = if is_lost { 0 } else { count.voters / 2 };
+        match self.condition {
+            _ if !self.is_up => Service::Down,
+            Some(Condition::Stalled) => mutant!(Z10, Service::Stalled, Service::InSync),
+            // The goal of disk space relieves it, with fewer copies.
+            Some(Condition::DiskFull) => Service::InSync,
+            Some(Condition::Lagging) => Service::Behind,
+            _ if count.out_of_sync > tolerated => Service::Behind,
+            _ => Service::InSync,
+        }
+    }
 }
 
 /// The registered nodes.
@@ -45,6 +67,8 @@ pub(super) struct Watch {
     nodes: BTreeMap<NodeId, Seen>,
     /// For a node whose registration is not committed.
     unseen: Seen,
+    census: Census,
+    observed_at: Option<Mono>,
 }
 
 impl Watch {
@@ -68,9 +92,15 @@ impl Watch {
         self.nodes.retain(|node, _| registered.contains_key(node));
         // A node that is cut off cannot tell who is gone.
         let can_tell = !replicas.health.is_cut_off();
+        let reaches = |node| is_reachable(local, peers, node);
+        let budget = local.limits.scan_items_max.max(16);
+        self.census.advance(replicas, reaches, budget, (now, config.interval_ms));
+        let has_quorum = replicas.metadata.members().is_quorum(|id| reaches(id.node));
+        let last = self.observed_at.replace(now).filter(|_| can_tell && has_quorum);
+        let watched_ms = last.map_or(0, |at| now.ms_since(at).min(TICK_MS_MAX));
         for node in registered.keys().copied() {
             let seen = self.nodes.entry(node).or_default();
-            let is_up = is_reachable(local, peers, node);
+            let is_up = reaches(node);
             if seen.is_up && !is_up {
                 seen.has_been_down = true;
                 if can_tell && !peers.has_stopped(node) {
@@ -86,6 +116,16 @@ impl Watch {
             seen.down_since = (!is_up && can_tell).then_some(seen.down_since.unwrap_or(now));
             let is_healthy = seen.condition == Some(Condition::Healthy);
             seen.healthy_since = is_healthy.then_some(seen.healthy_since.unwrap_or(now));
+            let is_lost = replicas.metadata.balance().is_lost(node);
+            let service = seen.service(self.census.of(node), is_lost);
+            seen.absence.advance(service, watched_ms, config.absence_ms(), config.cooldown_ms);
         }
+    }
+}
+
+impl Balancer {
+    /// Whether a node serves clients, as of the last tick.
+    pub(in crate::controller) fn is_serving(&self, node: NodeId) -> bool {
+        self.watch.of(node).healthy_since.is_some()
     }
 }
