@@ -290,17 +290,29 @@ impl Metadata {
         Some(MetadataRecord::MembersChanged { topic: TopicId::METADATA, partition: 0, members })
     }
 
-    /// Every node has the metadata, and [`voter_count`] of those that stay and are not lost vote.
-    /// `is_up` only chooses between nodes where the voters are too many or too few.
+    /// Every node has the metadata, and [`voter_count`] of those that stay vote, unless they are
+    /// lost or drained. `is_up` chooses between nodes where the voters are too many or too few.
     fn wanted_of_metadata(&self, is_up: impl Fn(NodeId) -> bool) -> Wanted {
         let mut others: Vec<NodeId> = self.nodes.keys().copied().collect();
         others.retain(|node| !self.is_leaving(*node));
         let mut lost = others.clone();
-        lost.retain(|node| self.balance.is_lost(*node) && mutant!(V10, true, false));
+        lost.retain(|node| {
+            self.balance.marks(*node).is_some_and(|marks| {
+                mutant!(V10, marks.is_lost, false) || mutant!(Z14, marks.is_draining, false)
+            })
+        });
+        let replica = |node: &NodeId| self.directory_of(*node).first_replica(*node);
+        // A new voter that is down would hold up the whole change. It gets its vote later.
+        let can_vote = |node: &NodeId| is_up(*node) || self.members.voters.contains(&replica(node));
+        if others.iter().filter(|node| !lost.contains(node) && can_vote(node)).count() >= 3 {
+            others.retain(|node| lost.contains(node) || can_vote(node));
+        }
         // Two voters tolerate no more than three of which one is lost, and that one may return.
         let live = others.len() - lost.len();
         let count = voter_count(live).max(voter_count(others.len()).min(3));
-        lost.sort_by_key(|node| self.members.voters.iter().all(|id| id.node != *node));
+        lost.sort_by_key(|node| {
+            (self.balance.is_lost(*node), self.members.voters.iter().all(|id| id.node != *node))
+        });
         others.retain(|node| !lost[count.saturating_sub(live)..].contains(node));
         let before = self.members.voters.iter().map(|id| id.node);
         let mut voters: Vec<NodeId> = before.filter(|node| others.contains(node)).collect();
@@ -313,7 +325,6 @@ impl Metadata {
         voters.truncate(count);
         let rest: Vec<NodeId> =
             self.nodes.keys().filter(|node| !voters.contains(node)).copied().collect();
-        let replica = |node: &NodeId| self.directory_of(*node).first_replica(*node);
         let [voters, learners] = [voters, rest].map(|nodes| nodes.iter().map(replica).collect());
         Wanted { voters, learners }
     }
@@ -571,6 +582,35 @@ mod tests {
             votes.push(voters.len());
         }
         assert_eq!(votes, [1, 2, 3, 3, 5, 5, 5]);
+    }
+
+    #[test]
+    fn votes_leave_unfit_nodes_and_wait_for_no_dead_one() {
+        use crate::metadata::balance::{BalanceChange, NodeMarks};
+        // A letter for each node: up, down, lost, or slow and drained. Capitals are voters.
+        for (nodes, expected) in [
+            ("UUUuu", vec![1, 2, 3, 4, 5]),
+            ("UUUud", vec![1, 2, 3]),
+            ("UUUUD", vec![1, 2, 3, 4, 5]),
+            ("UULudd", vec![1, 2, 4]),
+            ("UUSu", vec![1, 2, 4]),
+            ("UUS", vec![1, 2, 3]),
+            ("UULs", vec![1, 2, 4]),
+        ] {
+            let mut metadata = Metadata::new();
+            for (node, letter) in (1..).map(NodeId).zip(nodes.chars()) {
+                metadata.node_joined(node, 0).expect("a new node");
+                let id = ReplicaId { node, life: 0 };
+                metadata.members.voters.extend(letter.is_uppercase().then_some(id));
+                let (is_lost, is_draining) = ("Ll".contains(letter), "Ss".contains(letter));
+                let marks = NodeMarks { is_lost, is_draining, ..NodeMarks::default() };
+                let change = BalanceChange::NodeMarked { node, marks, at_ms: 0, detail: "".into() };
+                metadata.apply_balance(&change).expect("it is registered");
+            }
+            let is_up = |node: NodeId| b"UuSs".contains(&nodes.as_bytes()[node.0 as usize - 1]);
+            let voters = metadata.wanted_of_metadata(is_up).voters;
+            assert_eq!(Vec::from_iter(voters.iter().map(|id| id.node.0)), expected, "{nodes}");
+        }
     }
 
     #[test]
