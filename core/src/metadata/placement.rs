@@ -29,6 +29,7 @@ impl<'a> Sites<'a> {
     /// Adds replicas to those of a partition until it has so many. The first place in the list that
     /// is looked at is `first`; where all else is equal, the next one follows.
     pub fn fill(&mut self, replicas: &mut Vec<NodeId>, wanted: usize, first: usize) {
+        let followers_from = replicas.len().max(1);
         while replicas.len() < wanted.min(self.all.len()) {
             let order = (0..self.all.len()).map(|n| (first + n) % self.all.len());
             let free = order.filter(|at| !replicas.contains(&self.all[*at].0));
@@ -48,6 +49,11 @@ impl<'a> Sites<'a> {
                 got[next] += 1;
             }
             replicas.push(self.all[next].0);
+        }
+        // The first follower succeeds a dead leader, so each lap over the nodes has another one.
+        if let Some(followers) = replicas.get_mut(followers_from..).filter(|new| new.len() > 1) {
+            let turn = first / self.all.len() % followers.len();
+            followers.rotate_left(turn);
         }
     }
 }
@@ -102,6 +108,17 @@ mod tests {
         let placed = place(&[None; 4], 3);
         let nodes = |all: [i32; 3]| all.map(NodeId).to_vec();
         assert_eq!(placed, [nodes([1, 2, 3]), nodes([2, 3, 4]), nodes([3, 4, 1])]);
+    }
+
+    #[test]
+    fn the_partitions_of_one_leader_have_different_successors() {
+        for racks in [vec![None; 3], vec![None; 5], ["a", "b", "c"].map(Some).to_vec()] {
+            let mut inherited = BTreeMap::<(NodeId, NodeId), usize>::new();
+            for replicas in place(&racks, 8 * racks.len()) {
+                *inherited.entry((replicas[0], replicas[1])).or_default() += 1;
+            }
+            assert!(inherited.values().all(|count| *count <= 4), "{racks:?}: {inherited:?}");
+        }
     }
 
     #[test]
