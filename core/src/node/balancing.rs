@@ -43,6 +43,8 @@ impl Node {
 
     /// Each tick of the cluster, before leaderships are judged.
     pub(super) fn balance_tick(&mut self, ctx: &mut TurnContext<'_>) {
+        let custody = &self.maintenance.tiering.custody;
+        custody.inform_leaders(&mut self.replicas, &self.local, &self.peers);
         self.replicas.load_tick(&self.local, ctx.now.mono);
         let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
         controller.balance_tick(replicas, local, peers, &mut drafting, ctx);

@@ -7,7 +7,7 @@
 
 use super::health::suits;
 use super::leaders::Leaders;
-use super::successors::Successors;
+use super::successors::{Handicap, Successors};
 use super::transfer::Transfers;
 use crate::partition::eras::ERA_EPOCHS;
 use sordini_log::LogId;
@@ -105,7 +105,7 @@ impl Elections<'_> {
         let voters = hard.configuration.voters.iter();
         let before = voters.take_while(|id| **id != me);
         let is_fit = suits(health.condition(), log)
-            && !health.demotions.is_own()
+            && self.successors.handicap(log, me.node) == Handicap::None
             && !self.transfers.has(log)
             && !self.successors.lacks_links(log);
         let mut delay = if is_fit { 0 } else { UNFIT_TICKS + 2 * slow };

@@ -77,7 +77,7 @@ pub(crate) struct Health {
     /// Counts the ticks of the cluster.
     ticks: u64,
     condition: Condition,
-    pub(super) demotions: Demotions,
+    pub demotions: Demotions,
     /// Whether the disk or the workers hang. A full disk or a shutdown hides that in `condition`.
     is_stalled: bool,
     /// How long the last sync took, in ticks.

@@ -250,7 +250,7 @@ impl Replicas {
         if std::mem::replace(&mut load.seen, metadata.end()) != metadata.end() {
             let lookup = Lookup { metadata, config: &local.config };
             load.config = metadata.has_balancer().then(|| BalanceConfig::read(lookup));
-            self.health.demotions.read(metadata, local.me());
+            self.health.demotions.read(metadata);
         }
         if local.stage == Stage::Serving {
             load.tick(now);
@@ -259,7 +259,7 @@ impl Replicas {
         load.chases.retain(|log, _| partitions.get(log).is_some_and(|p| sends_copy(metadata, p)));
         self.throttle.boost = load.chases.values().map(|chase| chase.boost).max().unwrap_or(1);
         let ticks = self.health.ticks();
-        self.health.demotions.tick(ticks, !self.leading.is_empty());
+        self.health.demotions.tick(local.me(), ticks, !self.leading.is_empty());
     }
 
     /// The next slice of a report and its receiver, if one is due.

@@ -14,6 +14,15 @@ const PREFERRED_ROUND_TRIP_TICKS: u16 = 4;
 /// A node is chosen for its links after so many healthy ticks: it may be in a crash loop.
 const STEADY_TICKS: u32 = 30;
 
+/// Why a healthy node should not lead a log, the gravest last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Handicap {
+    None,
+    Demoted,
+    /// It could neither upload records nor serve the offloaded ones.
+    NoStore,
+}
+
 /// A read-only view of what the choice of a leader depends on.
 #[derive(Clone, Copy)]
 pub(crate) struct Successors<'a> {
@@ -23,6 +32,25 @@ pub(crate) struct Successors<'a> {
 }
 
 impl<'a> Successors<'a> {
+    pub(super) fn handicap(self, log: LogId, node: NodeId) -> Handicap {
+        let demotions = &self.health.demotions;
+        if demotions.lacks_store(node) && self.partitions.at(log).is_tiered() {
+            Handicap::NoStore
+        } else if demotions.has(node) {
+            Handicap::Demoted
+        } else {
+            Handicap::None
+        }
+    }
+
+    /// The same for a node that would take over. Its store gets no grace.
+    fn handicap_as_successor(self, log: LogId, node: NodeId) -> Handicap {
+        match self.health.demotions.may_lack_store(node) && self.partitions.at(log).is_tiered() {
+            true => Handicap::NoStore,
+            false => self.handicap(log, node),
+        }
+    }
+
     /// Whether this node has, for a while, lacked the links that it needs to lead a log.
     pub(super) fn lacks_links(self, log: LogId) -> bool {
         self.health.is_partially_connected()
@@ -101,7 +129,7 @@ impl<'a> Successors<'a> {
         let rank = |f: &&Follower| {
             let place = members.voters.iter().position(|id| *id == f.id).unwrap_or(usize::MAX);
             let has_committed = f.ack.held >= Some(replica.high_watermark());
-            let may_lead = !self.health.demotions.has(f.id.node);
+            let may_lead = std::cmp::Reverse(self.handicap_as_successor(log, f.id.node));
             (has_committed, self.reach(f.id.node, log), may_lead, std::cmp::Reverse(place))
         };
         let in_sync = self.candidates(log).filter(|f| self.in_sync_since(log, f.id).is_some());
@@ -118,11 +146,9 @@ impl<'a> Successors<'a> {
         }
     }
 
-    /// Whether this node is demoted, and another that is linked as well is not.
+    /// Whether another node that is linked as well has less of a handicap than this one.
     fn relieves(self, log: LogId, to: NodeId) -> bool {
-        let demotions = &self.health.demotions;
-        demotions.is_own()
-            && !demotions.has(to)
+        self.handicap_as_successor(log, to) < self.handicap(log, self.peers.me())
             && self.reach(to, log) >= self.reach(self.peers.me(), log)
     }
 
@@ -168,11 +194,12 @@ impl<'a> Successors<'a> {
             self.preferred_replica(log).map(|_| &self.partitions.at(log).replicated.replica)?;
         let mut voters = replica.hard().configuration.voters.iter().copied();
         let id = voters
-            .find(|id| !self.health.demotions.has(id.node))
+            .find(|id| self.handicap(log, id.node) == Handicap::None)
             .filter(|id| *id != replica.me())?;
         let wait_ms = if is_asked { 0 } else { limits.preferred_wait_ms };
         let is_ready = now.ms_since(self.in_sync_since(log, id)?) >= wait_ms / 5
             && u64::from(self.peers.healthy_ticks(id.node)) * TICK_MS >= wait_ms
+            && self.handicap_as_successor(log, id.node) == Handicap::None
             && (is_asked || self.peers.round_trip(id.node) <= PREFERRED_ROUND_TRIP_TICKS)
             && self.candidates(log).any(|follower| follower.id == id)
             && self.reach(id.node, log) >= self.reach(self.peers.me(), log);

@@ -74,6 +74,7 @@ impl View<'_> {
                     || marks.is_lost
                     || verdict.down_ms >= Some(config.watch_ms()),
                 disk: self.balancer.term.reports.disk(id),
+                lacks_store: self.replicas.health.demotions.lacks_store(id),
                 ..Node::default()
             }
         };

@@ -22,6 +22,7 @@ use crate::base::store_status::StoreState;
 use crate::context::{Context, Local};
 use crate::metadata::remote::Owner;
 use crate::metadata::{FeatureLevel, Metadata};
+use crate::peers::Peers;
 use crate::peers::frame::StoreView;
 use crate::replicas::Replicas;
 use crate::replicas::remote::CustodyTask;
@@ -68,6 +69,18 @@ impl Custody {
 
     pub fn state(&self) -> StoreState {
         self.state
+    }
+
+    /// Each tick of a cluster: tells the leaders which nodes can use the store.
+    pub fn inform_leaders(&self, replicas: &mut Replicas, local: &Local, peers: &Peers) {
+        if !has_probes(&replicas.metadata) {
+            return;
+        }
+        let others = self.probes.views(peers).map(|(node, view)| (node, view.state));
+        let states: Vec<_> = others.chain([(local.me(), self.state)]).collect();
+        // The nodes notice an outage of the whole store up to one check apart.
+        let grace_ms = local.config.remote.interval_ms.min(owner::CHECK_MS_MAX) + GRACE_MS_MAX;
+        replicas.health.demotions.observe_stores(&states, grace_ms);
     }
 
     /// The cause and remedy of that state; empty if the node is ready.
