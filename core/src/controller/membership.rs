@@ -12,7 +12,7 @@ use crate::config::lookup::Lookup;
 use crate::context::{Local, TurnContext};
 use crate::metadata::members::Progress;
 use crate::metadata::members::nodes::PeerEntry;
-use crate::metadata::{Changing, MetadataRecord, PartitionId, TopicId};
+use crate::metadata::{Changing, FeatureLevel, MetadataRecord, PartitionId, TopicId};
 use crate::partition;
 use crate::peers::Peers;
 use crate::peers::frame::{Frame, Loss};
@@ -20,6 +20,7 @@ use crate::replicas::Replicas;
 use crate::seam::Fact;
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Offset};
+use sordini_mutant::mutant;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Follower, ReplicaId};
 use std::cell::LazyCell;
@@ -106,6 +107,11 @@ impl Controller {
     ) {
         if replicas.is_controller() && !replicas.transfers.has(LogId::METADATA) {
             resend_voters(replicas, peers);
+            if let Some(level) = self.late_founding_level(local, peers) {
+                self.propose(replicas, local, peers, drafting, ctx, |admin| {
+                    admin.found_level(level, false)
+                });
+            }
             self.propose_membership(replicas, local, peers, drafting, ctx);
             self.propose_resizing(replicas, local, peers, drafting, ctx);
         }
@@ -281,26 +287,34 @@ impl Controller {
         }
         let metadata = &replicas.partition(LogId::METADATA).replicated.replica;
         let members = metadata.hard().configuration.clone();
-        let level = local.common_level(peers, members.members().iter().map(|id| id.node));
-        let mut nodes = members.members().into_iter().map(|id| id.node);
-        if let Some(node) = nodes.find(|node| !is_named && local.levels_of(peers, *node).is_none())
-        {
+        let nodes = members.members().into_iter().map(|id| id.node);
+        let (met, late): (Vec<NodeId>, Vec<NodeId>) =
+            nodes.partition(|node| local.levels_of(peers, *node).is_some());
+        let level = local.common_level(peers, met.into_iter());
+        if let Some(node) = late.first().filter(|_| !is_named) {
             ctx.facts.push(Fact::Warning(format!(
-                "node {} is unreachable while the cluster forms, so the cluster starts at feature \
-                 level {level}. Once it is back, run `sordini cluster features --upgrade`",
+                "node {} is unreachable while the cluster forms, so the cluster stays at feature \
+                 level 1 until that node is back or unregistered",
                 node.0
             )));
         }
         self.propose(replicas, local, peers, drafting, ctx, |admin| {
             if !is_named {
                 admin.found_cluster();
-                admin.raise_level(level);
-                admin.found_balancer();
+                admin.found_level(level, !late.is_empty());
             }
             if !is_enrolled {
                 admin.enrol(&members);
             }
         });
+    }
+
+    /// The level of a new cluster whose last founder has arrived. It is never above the one that
+    /// was noted at the founding, so no upgrade raises it.
+    fn late_founding_level(&self, local: &Local, peers: &Peers) -> Option<FeatureLevel> {
+        let pending = self.proposed.pending_level().filter(|_| mutant!(Z16, true, false))?;
+        let mut nodes = self.proposed.nodes().keys();
+        nodes.try_fold(pending, |level, node| Some(level.min(local.levels_of(peers, *node)?.max)))
     }
 
     /// The leader of a log has reported the progress of its reassignment.

@@ -358,17 +358,29 @@ impl Admin<'_> {
         }
     }
 
-    /// Has a new cluster repair itself. One that is upgraded to this level moves nothing unasked.
-    pub(crate) fn found_balancer(&mut self) {
-        let level = self.metadata().feature_level();
-        if !self.config.members.is_empty() && level >= FeatureLevel::BALANCING {
-            let (key, value) = (MODE.to_owned(), balance::Mode::Repair.name().to_owned());
-            self.draft.put(MetadataRecord::ConfigSet { resource: founding_defaults(), key, value });
+    /// Gives a new cluster its level, and has it repair itself; one that is upgraded moves nothing
+    /// unasked. While a founder's release is unknown, the level is only noted as `is_pending`.
+    pub(crate) fn found_level(&mut self, level: FeatureLevel, is_pending: bool) {
+        let mut defaults = self.metadata().configs(&founding_defaults()).clone();
+        defaults.retain(|key, _| key != MODE && key != PENDING_LEVEL);
+        if !is_pending {
+            self.raise_level(level);
+        } else if level > FeatureLevel::BASE {
+            defaults.insert(PENDING_LEVEL.to_owned(), level.to_string());
         }
+        if !self.config.members.is_empty() && level >= FeatureLevel::BALANCING {
+            defaults.insert(MODE.to_owned(), balance::Mode::Repair.name().to_owned());
+        }
+        self.replace_settings(&founding_defaults(), &defaults);
     }
 }
 
 impl super::Metadata {
+    /// The level at which this cluster would have begun, if it still waits for a founder.
+    pub fn pending_level(&self) -> Option<FeatureLevel> {
+        self.configs(&founding_defaults()).get(PENDING_LEVEL)?.parse().ok().map(FeatureLevel)
+    }
+
     /// The topic's `replication.factor`, if it is set.
     pub fn wanted_replicas(&self, topic: &super::Topic) -> Option<usize> {
         let value = self.configs(&Resource::topic(&topic.name)).get(WANTED_REPLICAS)?;
@@ -386,6 +398,9 @@ impl super::Metadata {
 fn founding_defaults() -> Resource {
     Resource { kind: super::ResourceKind::Broker, name: "<founding defaults>".to_owned() }
 }
+
+/// Holds [`Metadata::pending_level`] among them. Earlier releases ignore it.
+const PENDING_LEVEL: &str = "pending.feature.level";
 
 /// The key whose default depends on how the cluster was founded.
 pub const REPLICATION_FACTOR: &str = "default.replication.factor";

@@ -6,7 +6,6 @@ use crate::mirroring::{Side, kafka};
 use bytes::Bytes;
 use sordini_core::base::mirror::{CREDENTIALS_TAG, MirrorCommand, MirrorOverview, MirrorReply};
 use sordini_core::base::mirror::{MirrorStatus, from_tags, to_tags};
-use sordini_core::metadata::FeatureLevel;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
@@ -19,9 +18,7 @@ use sordini_wire::message::delete_topics::{
 };
 use sordini_wire::message::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
 use sordini_wire::message::incremental_alter_configs as alter;
-use sordini_wire::message::update_features::{
-    FeatureUpdateKey, UpdateFeaturesRequest, UpdateFeaturesResponse,
-};
+use sordini_wire::message::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use sordini_wire::primitive::{Str, Uuid};
 
 const TIMEOUT_MS: i32 = 1000;
@@ -51,27 +48,11 @@ pub(super) async fn command(
         code => Err(code.0),
     };
     let reply = client.call((side, Server::Any), 1, &request, read).await.ok()?;
-    // A founder was down while the cluster formed, or a node does not know the level yet.
+    // A new cluster reaches its level by itself, so the operator only tries again.
     if reply.as_ref().is_err_and(|why| why.contains("needs feature level")) {
-        upgrade(client, side).await;
         return None;
     }
     Some(reply)
-}
-
-/// The remedy that the refusal names. Whether it has worked shows in the next reply.
-async fn upgrade(client: &mut Client<'_, '_>, side: Side) {
-    let update = FeatureUpdateKey {
-        feature: FeatureLevel::NAME.into(),
-        max_version_level: FeatureLevel::LATEST.0 as i16,
-        upgrade_type: 1,
-        ..Default::default()
-    };
-    let feature_updates = vec![update];
-    let request =
-        UpdateFeaturesRequest { timeout_ms: TIMEOUT_MS, feature_updates, ..Default::default() };
-    let read = |response: UpdateFeaturesResponse| checked(response.error_code, ());
-    _ = client.call((side, Server::Any), 1, &request, read).await;
 }
 
 async fn overview(client: &mut Client<'_, '_>, side: Side) -> Option<MirrorOverview> {
@@ -126,10 +107,6 @@ pub(super) async fn create_topic(client: &mut Client<'_, '_>, name: &'static str
         && code != ErrorCode::TOPIC_ALREADY_EXISTS
     {
         client.pair().awaited = format!("the creation of {name}: {code:?}");
-        // Tiered storage needs a feature level too.
-        if code == ErrorCode::INVALID_CONFIG {
-            upgrade(client, Side::Old).await;
-        }
         client.sleep(50).await;
     }
 }
