@@ -1,20 +1,22 @@
 //! Replicas that the usual steps of a reassignment cannot replace.
 //!
 //! *One of two is lost*, so no quorum is left to settle a step. The survivor reports that it is
-//! intact, and the controller retires the lost one.
+//! intact, and the controller retires the lost one. If a whole node is lost, a reassignment names
+//! the replacement.
 //!
 //! *A replica's hard state is unreadable.* Its node reports that, and the controller adds a learner
 //! in its place.
 
 use super::Controller;
 use crate::context::Local;
-use crate::metadata::{MetadataRecord, PartitionId};
+use crate::metadata::{MetadataRecord, Partition, PartitionId};
 use crate::peers::Peers;
 use crate::peers::frame::{Frame, Loss};
 use crate::replicas::Replicas;
 use sordini_log::LogId;
 use sordini_mutant::mutant;
 use sordini_raft::NodeId;
+use sordini_raft::consensus::Configuration;
 
 impl Controller {
     /// Tells the controller of this node's quarantined replicas.
@@ -50,7 +52,9 @@ impl Controller {
             && own.lacks().is_none()
             && !has_conflicts;
         let is_current = replica.durable().configuration.version == version;
-        if replicas.metadata.survivor(partition) == Some(replica.me())
+        let source = replicas.metadata.sole_source(partition);
+        let source = source.filter(|_| partition.members.voters.len() == 2);
+        if replicas.metadata.survivor(partition).or(source) == Some(replica.me())
             && is_sound
             && mutant!(A05, is_current, false)
         {
@@ -105,8 +109,27 @@ impl Controller {
                 let vouches = (survivor.node, Loss::Partner(partition.members.version));
                 self.proposed.retirement(partition).filter(|_| reported == Some(vouches))
             }
-            (_, None) => self.proposed.retirement(partition),
+            (_, None) => self
+                .lost_node_step(partition, reported)
+                .or_else(|| self.proposed.retirement(partition)),
         }?;
         Some(MetadataRecord::MembersChanged { topic, partition: index, members })
+    }
+
+    fn lost_node_step(
+        &self,
+        partition: &Partition,
+        reported: Option<(NodeId, Loss)>,
+    ) -> Option<Configuration> {
+        let (metadata, now) = (&self.proposed, &partition.members);
+        let source = metadata.sole_source(partition)?;
+        let has_vouched = reported == Some((source.node, Loss::Partner(now.version)));
+        if now.voters.len() > 1 && !has_vouched {
+            return None;
+        }
+        let is_serving = |node: NodeId| self.balancer.is_serving(node);
+        metadata
+            .with_returned_node(partition, is_serving)
+            .or_else(|| metadata.without_lost_node(partition, is_serving))
     }
 }

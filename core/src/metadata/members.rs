@@ -8,6 +8,7 @@
 //! that was lost, and a log that leaves a node and comes back is another replica.
 
 pub mod nodes;
+mod pairs;
 
 use super::balance::MoveNote;
 use super::settings::WANTED_REPLICAS;

@@ -21,7 +21,7 @@ use crate::base::balance::Reason;
 use crate::config::balance::BalanceConfig;
 use crate::config::lookup::Lookup;
 use crate::context::{Local, TurnContext};
-use crate::metadata::{Metadata, NodeId};
+use crate::metadata::{Metadata, NodeId, Partition};
 use crate::peers::Peers;
 use crate::peers::frame::LoadSlice;
 use crate::replicas::Replicas;
@@ -84,6 +84,14 @@ impl View<'_> {
     fn leader(&self, log: LogId) -> Option<NodeId> {
         let leader = self.replicas.leader_of(log).map(|(node, _)| node);
         leader.filter(|node| self.balancer.watch.of(*node).is_up)
+    }
+
+    /// The node from which a partition can be copied.
+    fn sender(&self, partition: &Partition) -> Option<NodeId> {
+        self.leader(partition.log).or_else(|| {
+            let node = self.metadata.sole_source(partition)?.node;
+            self.balancer.watch.of(node).is_up.then_some(node)
+        })
     }
 }
 

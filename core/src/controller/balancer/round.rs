@@ -187,7 +187,7 @@ impl Round {
     fn add(&mut self, view: &View<'_>, topic: &Topic, index: usize, of_topic: goals::Partition) {
         let (partition, config) = (&topic.partitions[index], &view.config);
         let (log, place) = (partition.log, (topic.id, index as i32));
-        let leader = view.leader(log);
+        let leader = view.sender(partition);
         let measure = self.sizes.measure(view.metadata, partition, leader);
         let stored = view.metadata.balance().last_move(log);
         let last = mutant!(V08, stored, stored.filter(|_| !self.is_explanation));

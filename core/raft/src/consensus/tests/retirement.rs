@@ -37,6 +37,22 @@ fn one_of_two_replicas_is_replaced() {
 }
 
 #[test]
+fn the_retired_replica_learns_and_may_take_its_place_again() {
+    let learning = |version, incoming, learner| Configuration {
+        learners: ids(&[learner]),
+        ..joint(version, &[0], &[0, incoming])
+    };
+    let retired = vec![simple(1, &[0, 1], &[]), learning(2, 2, 1)];
+    for (rest, unsettled) in [
+        (vec![simple(3, &[0, 2], &[1])], vec![2]),
+        (vec![learning(3, 1, 2), simple(4, &[0, 1], &[2])], vec![2, 3]),
+    ] {
+        let configurations = [retired.clone(), rest].concat();
+        holds(World { configurations, unsettled, ..World::of(3, USUAL) }, REACHED, 300);
+    }
+}
+
+#[test]
 fn the_replacement_is_lost_too() {
     holds(retiring(vec![simple(1, &[0, 1], &[])], &[(1, 2), (2, 3)]), REACHED, 300);
 }
