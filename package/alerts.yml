@@ -110,9 +110,20 @@ groups:
           description: "`sordini cluster balance explain` names the obstacle."
           runbook_url: docs/runbook.md#balanceblocked-nodeunfit
 
+      - alert: SordiniRepairBlocked
+        expr: max by (job, obstacle) (last_over_time(sordini_balance_repairs_blocked[3m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} cannot replace replicas: {{ $labels.obstacle }}"
+          description: "`sordini cluster balance explain` names the partitions and the remedy."
+          runbook_url: docs/runbook.md#repairblocked
+
       - alert: SordiniNodeUnfit
         expr: |
-          max by (job, peer, mark) (sordini_balance_node_marked{mark=~"slow|flapping|failing"}) > 0
+          max by (job, peer, mark) (
+            sordini_balance_node_marked{mark=~"slow|flapping|failing|lost"}
+          ) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -178,6 +178,23 @@ tests:
           - {labels: '{alertname="SordiniBalanceBlocked"}', value: 1}
           - {labels: '{alertname="SordiniNodeUnfit"}', value: 1}
 
+  - name: no node has room for the replicas of a lost one
+    interval: 1m
+    input_series:
+      - series: sordini_balance_repairs_blocked{job="s", instance="a", obstacle="no_space"}
+        values: 3x10
+      - series: sordini_balance_node_marked{job="s", instance="a", peer="3", mark="lost"}
+        values: 1x10
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="SordiniRepairBlocked"}', value: 1}
+          - {labels: '{alertname="SordiniNodeUnfit"}', value: 1}
+
   - name: a disk fills up
     interval: 1m
     input_series:

@@ -1,7 +1,7 @@
 //! The balancer's metrics, which only the controller has.
 
 use super::Text;
-use sordini_core::base::balance::{BalanceStatus, Goal, Mark, Mode, NodeLoad, Reason};
+use sordini_core::base::balance::{BalanceStatus, Goal, Mark, Mode, NodeLoad, Obstacle, Reason};
 
 /// A name, its help text, and a node's value if that is known.
 type Gauge = (&'static str, &'static str, fn(&NodeLoad) -> Option<f64>);
@@ -50,6 +50,13 @@ pub(super) fn write(text: &mut Text, status: &BalanceStatus) {
     for goal in Goal::ALL {
         let all = status.blocked.iter().filter(|b| b.goal == *goal && b.needs_operator());
         text.sample(name, &[("goal", &goal.name())], all.map(|one| one.count).sum::<u64>());
+    }
+    let name = "sordini_balance_repairs_blocked";
+    text.family(name, "gauge", "Partitions and nodes whose repair needs an operator, by cause.");
+    let repairs = status.blocked.iter().filter(|one| one.goal == Goal::Replication);
+    for obstacle in Obstacle::ALL {
+        let all = repairs.clone().filter(|one| one.obstacle == *obstacle && one.needs_operator());
+        text.sample(name, &[("obstacle", &obstacle.name())], all.map(|one| one.count).sum::<u64>());
     }
     nodes(text, &status.nodes);
 }

@@ -190,6 +190,9 @@ fn blocked(all: &[Blocked]) -> String {
 
 fn summary(plan: &Plan, what_if: &WhatIf) -> String {
     let moves = plan.moves.len() as u64 + plan.omitted;
+    if moves == 0 && plan.running.is_empty() && !plan.blocked.is_empty() {
+        return "no move can begin now; see the obstacles above\n".into();
+    }
     if moves == 0 {
         return if plan.running.is_empty() { "nothing to move\n" } else { "no further moves\n" }
             .into();

@@ -23,6 +23,7 @@ fn judge(status: &BalanceStatus) -> Issues {
                 Mark::Slow => (&mut problems, "node_slow"),
                 Mark::Flapping => (&mut problems, "node_flapping"),
                 Mark::Failing => (&mut problems, "node_failing"),
+                Mark::Lost if node.is_up => (&mut problems, "node_lost"),
                 Mark::Demoted => (&mut warnings, "node_demoted"),
                 // Other rules report a node that is down, and a draining one has another mark.
                 _ => continue,

@@ -198,7 +198,7 @@ function mark(node, { mark: name, in_effect, detail }) {
  * @param {Plan} plan
  * @param {boolean} isWhatIf
  */
-function moves({ running, moves: next, omitted, vote, executed }, isWhatIf) {
+function moves({ running, moves: next, omitted, vote, executed, blocked }, isWhatIf) {
   const rows = [
     ...running.map((one) => ({ ...one, running: true })),
     ...next.map((one) => ({ ...one, running: false })),
@@ -206,8 +206,9 @@ function moves({ running, moves: next, omitted, vote, executed }, isWhatIf) {
   const advice = isWhatIf
     ? "This plan is for a changed cluster, and is not carried out."
     : "The plan is not carried out in this mode, or during a pause.";
+  const idle = blocked.length > 0 ? "No move can begin now." : "There is nothing to move.";
   return [
-    table("Plan", rows, MOVE_COLUMNS, "There is nothing to move."),
+    table("Plan", rows, MOVE_COLUMNS, idle),
     omitted > 0 && note(`Not shown: ${plural(omitted, "later move")}.`),
     vote && note(`The metadata vote of node ${vote.from} moves to node ${vote.to}.`),
     !executed && next.length > 0 && note(advice),
