@@ -1,5 +1,7 @@
 //! A cluster repairs itself: lost and freezing nodes, votes, full disks, modes and explanations.
 
+mod repairs;
+
 use super::broker::{PRODUCE, produce};
 use super::trio::{Nodes, Trio, encode};
 use sordini_core::base::balance::{BalanceReply, BalanceRequest, Goal, Mark, Mode, Obstacle};
