@@ -216,6 +216,8 @@ impl Shard {
                 bytes: frame.len(),
                 client,
                 principal: session.principal.clone(),
+                groups: session.entry.groups.at(self.node.metadata().feature_level()),
+                origin: session.entry.origin,
                 listener: session.listener,
                 has_waited: session.has_waited,
                 is_over_quota: admission == Admission::Refused,
@@ -231,9 +233,10 @@ impl Shard {
             let served = is_ready.and_then(|()| request(&mut self.node, &mut ctx, id, &frame));
             self.audit.changes(&self.node, &mut ctx, (conn, &frame), before);
             self.report_denials(&mut ctx, (conn, &frame), &served);
-            let client_id = ctx.request.client.id;
+            let mut sender = ctx.request;
+            let client_id = std::mem::take(&mut sender.client.id);
             let session = self.sessions.get_mut(&conn).expect("still there");
-            session.uncommitted.extend(ctx.request.uncommitted.into_iter().map(|log| (log, None)));
+            session.uncommitted.extend(sender.uncommitted.drain(..).map(|log| (log, None)));
             if is_decoded && session.client_id != client_id {
                 // It outlives the request, whose memory it would keep.
                 session.client_id = client_id.detached();
@@ -272,20 +275,12 @@ impl Shard {
                     break;
                 }
                 Err(Stop::AtLeader(leader)) => {
-                    let (principal, listener) = (session.principal.clone(), session.listener);
-                    let request =
-                        RequestContext { principal, listener, ..RequestContext::default() };
-                    let ctx = TurnContext { request, ..context(now, out) };
+                    let ctx = TurnContext { request: sender, ..context(now, out) };
                     self.node.controller.forward_to(&mut self.node.peers, &ctx, leader, id, &frame);
                     session.stalled_since = None;
                 }
                 Err(Stop::Elsewhere) => {
-                    let client = Client { host: Some(session.peer.ip()), ..Client::default() };
-                    let listener = session.listener;
-                    let principal = session.principal.clone();
-                    let request =
-                        RequestContext { client, principal, listener, ..RequestContext::default() };
-                    let ctx = TurnContext { request, ..context(now, out) };
+                    let ctx = TurnContext { request: sender, ..context(now, out) };
                     if self.node.controller.forward_request(
                         &self.node.replicas,
                         &mut self.node.peers,
@@ -375,12 +370,14 @@ impl Shard {
                 self.node.controller.decline(&mut self.node.peers, asked);
                 continue;
             }
-            let ForwardedRequest { id, listener, host, principal, request: frame, .. } =
+            let ForwardedRequest { id, listener, host, principal, groups, request: frame, .. } =
                 asked.clone();
             let request_context = RequestContext {
                 bytes: frame.len(),
                 client: Client { host, ..Client::default() },
                 principal,
+                groups,
+                origin: entry::origin(&frame),
                 listener: ListenerId(listener),
                 ..RequestContext::default()
             };

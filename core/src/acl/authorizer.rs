@@ -6,7 +6,7 @@
 //! also see it.
 
 use super::rights::{Asks, Denials};
-use super::{ANY, Acls, EVERYBODY, Grant, Grants, Kind, Operation};
+use super::{ANY, Acl, Acls, EVERYBODY, Grant, Grants, Kind, Operation};
 use crate::audit;
 use crate::auth::Principal;
 use std::collections::BTreeSet;
@@ -41,15 +41,49 @@ impl Authorizer {
 pub struct Asker<'a> {
     /// In whose name.
     pub principal: &'a Principal,
+    /// The groups of that principal.
+    pub groups: &'a [Principal],
     /// From which address.
     pub host: Option<IpAddr>,
+    /// The address of the HTTP caller for whom another node asks. Any client can claim one, so an
+    /// operation must be allowed from both addresses.
+    pub origin: Option<IpAddr>,
     /// What the API asks for.
     pub asks: Asks,
     /// Where denials are noted, if anywhere.
     pub denials: Option<&'a Denials>,
 }
 
-impl Asker<'_> {
+/// Why an operation is allowed or denied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reason {
+    /// This user or group is in `super.users`.
+    SuperUser(Principal),
+    /// This entry decides. Others may say the same.
+    Entry(Acl),
+    /// Only super users may change the audit topic.
+    AuditTopic,
+    /// No entry applies, so `allow.everyone.if.no.acl.found` decides if the resource has none.
+    NoEntry,
+}
+
+impl<'a> Asker<'a> {
+    /// One that asks outside a request.
+    pub fn new(principal: &'a Principal, groups: &'a [Principal], host: Option<IpAddr>) -> Self {
+        Asker { principal, groups, host, origin: None, asks: &[], denials: None }
+    }
+
+    /// The principals whose entries apply to it.
+    pub fn principals(self) -> impl Iterator<Item = &'a Principal> {
+        [self.principal, &EVERYBODY].into_iter().chain(self.groups)
+    }
+
+    /// Itself at each of its two addresses, if it has an origin.
+    fn split(self) -> Option<[Asker<'a>; 2]> {
+        let hosts = [self.host, Some(self.origin?)];
+        Some(hosts.map(|host| Asker { host, origin: None, ..self }))
+    }
+
     /// Whether the API asks for this.
     pub fn asks_for(&self, operation: Operation, kind: Kind) -> bool {
         self.asks.iter().any(|any| any.contains(&(operation, kind)))
@@ -65,6 +99,13 @@ fn implies(granted: Operation, asked: Operation) -> bool {
         DescribeConfigs => granted == AlterConfigs,
         _ => false,
     }
+}
+
+/// What an ACL can allow on the audit topic.
+const READS: [Operation; 3] = [Operation::Read, Operation::Describe, Operation::DescribeConfigs];
+
+fn is_audit(kind: Kind, name: &str) -> bool {
+    kind == Kind::Topic && name == audit::TOPIC
 }
 
 /// Whether this grant decides: true allows, false denies.
@@ -92,6 +133,37 @@ impl Authorizer {
         self.decision(acls, asker, operation, kind, name).unwrap_or_else(is_open)
     }
 
+    /// The same with its reason, for an asker without an origin. It visits all entries.
+    pub fn explain(
+        &self,
+        acls: &Acls,
+        asker: Asker<'_>,
+        operation: Operation,
+        kind: Kind,
+        name: &str,
+    ) -> (bool, Reason) {
+        let is_allowed = self.allows(acls, asker, operation, kind, name);
+        let decides = |Acl { principal, pattern, grant }: &Acl| {
+            let grants = acls.of.get(principal).and_then(|patterns| patterns.get(pattern));
+            asker.principals().any(|own| own == principal)
+                && pattern.covers(kind, name)
+                && says(grant, operation) == Some(is_allowed)
+                && grants.is_some_and(|all| acls.applying(all, asker.host).any(|one| one == grant))
+        };
+        let reason = match self.super_user(asker) {
+            Some(principal) => Reason::SuperUser(principal.clone()),
+            None if is_audit(kind, name) && !READS.contains(&operation) => Reason::AuditTopic,
+            None => acls.iter().find(decides).map_or(Reason::NoEntry, Reason::Entry),
+        };
+        (is_allowed, reason)
+    }
+
+    /// The asker or the first of its groups that is in `super.users`.
+    pub(super) fn super_user<'a>(&self, asker: Asker<'a>) -> Option<&'a Principal> {
+        let mut own = std::iter::once(asker.principal).chain(asker.groups);
+        own.find(|principal| self.super_users.contains(*principal))
+    }
+
     /// What `super.users` and the entries decide; none if no entry applies.
     pub(super) fn decision(
         &self,
@@ -101,16 +173,21 @@ impl Authorizer {
         kind: Kind,
         name: &str,
     ) -> Option<bool> {
-        if self.super_users.contains(asker.principal) || *asker.principal == audit::WRITER {
+        if let Some(both) = asker.split() {
+            return match both.map(|one| self.decision(acls, one, operation, kind, name)) {
+                [None, None] => None,
+                decisions => Some(decisions == [Some(true); 2]),
+            };
+        }
+        if self.super_user(asker).is_some() || *asker.principal == audit::WRITER {
             return Some(true);
         }
         // No ACL lets anybody erase the audit topic, and reading it takes an ACL.
-        let is_audit = kind == Kind::Topic && name == audit::TOPIC;
-        let reads = [Operation::Read, Operation::Describe, Operation::DescribeConfigs];
-        if is_audit && !reads.contains(&operation) {
+        let is_audit = is_audit(kind, name);
+        if is_audit && !READS.contains(&operation) {
             return Some(false);
         }
-        let lists = [asker.principal, &EVERYBODY].into_iter().filter_map(|who| acls.of.get(who));
+        let lists = asker.principals().filter_map(|who| acls.of.get(who));
         let grants = lists.flat_map(|patterns| patterns.covering(kind, name));
         let mut is_allowed = false;
         for grant in grants.flat_map(|grants| acls.applying(grants, asker.host)) {
@@ -132,12 +209,14 @@ impl Authorizer {
         operation: Operation,
         kind: Kind,
     ) -> bool {
+        if let Some(both) = asker.split() {
+            return both.into_iter().all(|one| self.allows_some(acls, one, operation, kind));
+        }
         // As Kafka does, which asks for a name that hardly anybody has.
         if self.allows(acls, asker, operation, kind, "hardcode") {
             return true;
         }
-        let lists: Vec<_> =
-            [asker.principal, &EVERYBODY].into_iter().filter_map(|who| acls.of.get(who)).collect();
+        let lists: Vec<_> = asker.principals().filter_map(|who| acls.of.get(who)).collect();
         let has = |grants: &Grants, allows: bool| {
             let of = |grant: &&Grant| {
                 grant.operation == operation || grant.operation == Operation::Every

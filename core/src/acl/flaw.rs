@@ -14,15 +14,15 @@ use crate::metadata::FeatureLevel;
 pub enum Flaw {
     #[error("the host must be an IP address, a subnet such as 10.0.0.0/8, or *")]
     Host,
-    #[error("the principal must begin with User:")]
+    #[error("the principal must begin with User:, or be Group: and a name other than *")]
     Principal,
     #[error(
         "a topic name has only letters, digits, '.', '_' and '-'; for several, use a prefixed ACL"
     )]
     TopicName,
     #[error(
-        "subnets need feature level {}; upgrade all nodes, then run `sordini cluster features \
-         --upgrade`",
+        "groups and subnets need feature level {}; upgrade all nodes, then run `sordini cluster \
+         features --upgrade`",
         FeatureLevel::ACL_SUBNETS
     )]
     Level,
@@ -31,11 +31,13 @@ pub enum Flaw {
 impl Acl {
     /// Why it matches no request at a feature level, if so.
     pub fn flaw(&self, level: FeatureLevel) -> Option<Flaw> {
+        let is_group = self.principal.kind == Principal::GROUP && &*self.principal.name != ANY;
         match Host::parse(&self.grant.host) {
             Host::Invalid => Some(Flaw::Host),
-            _ if self.principal.kind != Principal::USER => Some(Flaw::Principal),
+            _ if self.principal.kind != Principal::USER && !is_group => Some(Flaw::Principal),
             _ if is_impossible_topic(&self.pattern) => Some(Flaw::TopicName),
             Host::Subnet(_) if level < FeatureLevel::ACL_SUBNETS => Some(Flaw::Level),
+            _ if is_group && level < FeatureLevel::ACL_GROUPS => Some(Flaw::Level),
             _ => None,
         }
     }

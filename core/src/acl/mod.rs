@@ -18,7 +18,7 @@ mod tests;
 
 use crate::auth::Principal;
 use crate::metadata::FeatureLevel;
-pub use authorizer::{Asker, Authorizer};
+pub use authorizer::{Asker, Authorizer, Reason};
 pub use flaw::Flaw;
 use host::Host;
 use patterns::Patterns;
@@ -240,7 +240,7 @@ pub struct Acls {
 
 impl Acls {
     /// Follows the cluster's feature level.
-    pub(crate) fn set_level(&mut self, level: FeatureLevel) {
+    pub fn set_level(&mut self, level: FeatureLevel) {
         self.has_subnets = level >= FeatureLevel::ACL_SUBNETS;
     }
 

@@ -112,7 +112,7 @@ impl<'a> Rights<'a> {
 
     /// Whether there is an authorizer, and the asker is one of its super users.
     pub(crate) fn is_super_user(&self) -> bool {
-        self.0.is_some_and(|all| all.authorizer.super_users.contains(all.asker.principal))
+        self.0.is_some_and(|all| all.authorizer.super_user(all.asker).is_some())
     }
 
     /// For an operation on the cluster that would weaken the audit topic, which no ACL permits.

@@ -22,7 +22,7 @@ fn acls(all: &[(&str, &str, Operation, bool)]) -> Acls {
 }
 
 fn asker(principal: &Principal) -> Asker<'_> {
-    Asker { principal, host: "10.0.0.1".parse().ok(), asks: &[], denials: None }
+    Asker::new(principal, &[], "10.0.0.1".parse().ok())
 }
 
 #[track_caller]
@@ -204,5 +204,48 @@ proptest! {
         prop_assert!(added.iter().all(|acl| acls.contains(acl) && !acls.clone().add(acl)));
         prop_assert!(added.iter().all(|acl| acls.remove(acl) && !acls.remove(acl)));
         prop_assert_eq!(acls, Acls::default());
+    }
+}
+
+#[test]
+fn a_group_allows_denies_and_makes_super_users() {
+    let entries = [("Group:dev", "a+", Write, true), ("Group:interns", "a+", Write, false)];
+    let (acls, user) = (acls(&entries), Principal::user("dev"));
+    let super_users = Authorizer::super_users("Group:ops").unwrap();
+    let authorizer = Authorizer { super_users, allows_without_acl: false };
+    for (names, is_allowed, reason) in [
+        ("", false, Reason::NoEntry),
+        ("dev", true, Reason::Entry(acl("Group:dev", "a+", Write, true))),
+        ("dev interns", false, Reason::Entry(acl("Group:interns", "a+", Write, false))),
+        ("interns ops", true, Reason::SuperUser(Principal::parse("Group:ops").unwrap())),
+    ] {
+        let groups = crate::auth::Groups::new(names.split_whitespace());
+        let asker = Asker::new(&user, &groups, None);
+        assert_eq!(
+            authorizer.explain(&acls, asker, Write, Kind::Topic, "ab"),
+            (is_allowed, reason)
+        );
+        assert_eq!(authorizer.allows_some(&acls, asker, Write, Kind::Topic), is_allowed);
+    }
+    let refusal = |who, level| acl(who, "a", Read, false).refusal(FeatureLevel(level));
+    assert_eq!((refusal("Group:dev", 4), refusal("Group:dev", 5)), (Some(Flaw::Level), None));
+    assert_eq!(refusal("Group:*", 5), Some(Flaw::Principal));
+}
+
+#[test]
+fn an_http_callers_address_only_narrows_access() {
+    let (mut acls, alice) = (Acls::default(), Principal::user("alice"));
+    acls.set_level(FeatureLevel::ACL_SUBNETS);
+    for (host, allows) in [("10.0.0.0/8", true), ("10.0.0.9", false)] {
+        let grant = Grant { host: host.into(), operation: Write, allows };
+        acls.add(&Acl { grant, ..acl("User:alice", "a", Write, allows) });
+    }
+    let authorizer = Authorizer { allows_without_acl: true, ..Authorizer::default() };
+    for (other, is_allowed) in [("10.0.0.2", true), ("10.0.0.9", false), ("192.0.2.1", false)] {
+        for (host, origin) in [("10.0.0.1", other), (other, "10.0.0.1")] {
+            let asker =
+                Asker { host: host.parse().ok(), origin: origin.parse().ok(), ..asker(&alice) };
+            assert_eq!(authorizer.allows(&acls, asker, Write, Kind::Topic, "a"), is_allowed);
+        }
     }
 }

@@ -59,6 +59,10 @@ pub fn handle(
         ctx.request.was_stored_user && !node.metadata().users().contains_key(&*requester.name);
     let checked = tokens::check_client(node, ctx).and_then(|()| match () {
         () if is_deleted => Err(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED),
+        // A token has no groups, so it would escape their deny entries.
+        () if !ctx.request.groups.is_empty() => {
+            Err(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
+        }
         () if owner != requester && !may_create() => {
             Err(ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED)
         }

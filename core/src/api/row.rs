@@ -146,7 +146,14 @@ mod tests {
         for row in TABLE {
             let request = Bytes::copy_from_slice(&row.key.to_be_bytes());
             let principal = crate::auth::Principal::user("admin");
-            let frame = Frame::Request { number: 1, listener: 0, host: None, principal, request };
+            let frame = Frame::Request {
+                number: 1,
+                listener: 0,
+                host: None,
+                principal,
+                groups: Default::default(),
+                request,
+            };
             assert_eq!(frame.is_secret(), row.secrets.is_some(), "{}", row.name);
         }
     }

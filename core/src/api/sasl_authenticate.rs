@@ -8,6 +8,7 @@
 
 use super::Stop;
 use crate::auth::accounts::Verdict;
+use crate::auth::token::is_about_token;
 use crate::base::Call;
 use crate::node::{Node, TurnContext};
 use crate::response::Response;
@@ -42,6 +43,15 @@ pub fn answer(verdict: &Verdict, lifetime_ms: u64) -> Response {
         Verdict::Known { word, .. } => SaslAuthenticateResponse {
             auth_bytes: word.0.clone(),
             session_lifetime_ms: lifetime_ms as i64,
+            ..Default::default()
+        },
+        Verdict::Member { .. } => SaslAuthenticateResponse {
+            session_lifetime_ms: lifetime_ms as i64,
+            ..Default::default()
+        },
+        Verdict::Unknown(why) if is_about_token(why) => SaslAuthenticateResponse {
+            error_code: ErrorCode::SASL_AUTHENTICATION_FAILED.0,
+            error_message: Some(format!("Authentication failed: {why}").into()),
             ..Default::default()
         },
         Verdict::Unknown(_) => SaslAuthenticateResponse {

@@ -73,6 +73,9 @@ pub enum Verdict {
     /// It is this user, who is told this, and until then if that has an end.
     #[allow(missing_docs)] // as above
     Known { user: String, word: Hidden, until: Option<Wall> },
+    /// Like `Known`, for the holder of a token with groups.
+    #[allow(missing_docs)] // as above
+    Member { user: String, groups: Vec<Str>, until: Option<Wall> },
     /// It is nobody; why, for the log.
     Unknown(Str),
 }
@@ -173,7 +176,17 @@ impl Accounts {
         (listener, sasl): (ListenerId, &SaslConfig),
         message: &[u8],
     ) -> Option<Bearer> {
-        self.keys.get(&listener)?.judge(message, &sasl.tokens, now).ok()
+        self.verify_bearer(now, (listener, sasl), message).ok()
+    }
+
+    /// The same, or why the listener rejects it.
+    pub fn verify_bearer(
+        &self,
+        now: Wall,
+        (listener, sasl): (ListenerId, &SaslConfig),
+        message: &[u8],
+    ) -> Result<Bearer, &'static str> {
+        self.keys.get(&listener).ok_or(NO_KEYS)?.judge(message, &sasl.tokens, now)
     }
 
     /// Judges what a client has said on a listener.
@@ -188,10 +201,12 @@ impl Accounts {
         match exchange {
             Exchange::New(Mechanism::Plain) => self.judge_plain(listener, token),
             Exchange::New(Mechanism::Bearer) => {
-                let keys = self.keys.get(&listener);
-                let judged = keys.map_or(Err(NO_KEYS), |keys| keys.judge(token, &sasl.tokens, now));
-                match judged {
-                    Ok(Bearer { user, until }) => {
+                match self.verify_bearer(now, (listener, sasl), token) {
+                    Ok(Bearer { user, groups, until }) if !groups.is_empty() => {
+                        let groups = groups.iter().map(|group| group.name.clone()).collect();
+                        Verdict::Member { user, groups, until: Some(until) }
+                    }
+                    Ok(Bearer { user, until, .. }) => {
                         Verdict::Known { user, word: Hidden::default(), until: Some(until) }
                     }
                     Err(why) => {

@@ -1,8 +1,10 @@
 //! How far a connection is with saying who it is.
 
+use super::Groups;
 use super::accounts::Exchange;
 use super::mechanism::Mechanism;
 use sordini_log::Mono;
+use std::net::IpAddr;
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
@@ -13,6 +15,10 @@ pub struct Entry {
     pub proof: Option<Proof>,
     /// Whether that was with a delegation token.
     pub has_delegation_token: bool,
+    /// The groups in its latest token.
+    pub groups: Groups,
+    /// The address of the HTTP caller for whom it has logged in.
+    pub origin: Option<IpAddr>,
 }
 
 /// What is expected of a connection.

@@ -6,6 +6,7 @@ pub mod accounts;
 pub mod confidence;
 pub mod delegation;
 pub mod entry;
+mod groups;
 pub mod jaas;
 pub mod java_regex;
 pub mod mapping;
@@ -13,6 +14,7 @@ pub mod mechanism;
 pub mod scram;
 pub mod token;
 
+pub use groups::Groups;
 use sordini_wire::primitive::Str;
 use std::fmt;
 
@@ -28,6 +30,9 @@ pub struct Principal {
 impl Principal {
     /// The kind of all who authenticate themselves.
     pub const USER: Str = Str::of("User");
+
+    /// The kind of the [`Groups`] of a user.
+    pub const GROUP: Str = Str::of("Group");
 
     /// This very program, whose page and `--topic` ask in its own process. It may do everything;
     /// who may see the page is decided where that listens.

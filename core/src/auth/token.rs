@@ -7,6 +7,7 @@
 //! A token counts if one of the provider's keys ([`Keys`], RFC 7517) has signed it, if it is for
 //! this broker, and as long as it says.
 
+use super::Groups;
 use super::scram::unescaped;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -30,6 +31,12 @@ pub struct TokenRules {
     pub skew_s: i64,
     /// `sasl.oauthbearer.sub.claim.name`: the claim that names the user.
     pub name: String,
+    /// `sasl.oauthbearer.groups.claim.name`.
+    pub groups: Option<String>,
+    /// `sasl.oauthbearer.allow.unverified.audience`: without expected audiences, any will do.
+    pub allows_any_audience: bool,
+    /// The opposite of `sasl.oauthbearer.allow.unverified.issuer`.
+    pub needs_issuer: bool,
 }
 
 /// The public keys of whoever signs tokens.
@@ -67,6 +74,8 @@ impl fmt::Debug for Keys {
 pub struct Bearer {
     /// The user.
     pub user: String,
+    /// The groups of the user.
+    pub groups: Groups,
     /// When it ends.
     pub until: Wall,
 }
@@ -178,6 +187,9 @@ impl Keys {
         if rules.issuer.as_deref().is_some_and(|issuer| claims["iss"] != issuer) {
             return Err("the token has the wrong issuer (sasl.oauthbearer.expected.issuer)");
         }
+        if rules.needs_issuer && rules.issuer.is_none() {
+            return Err("the token cannot be verified without sasl.oauthbearer.expected.issuer");
+        }
         let is_for = |name: &String| match &claims["aud"] {
             Value::Array(all) => {
                 all.iter().all(Value::is_string) && all.iter().any(|one| one == name)
@@ -185,7 +197,7 @@ impl Keys {
             one => one == name,
         };
         // RFC 7519, 4.1.3: a recipient that is not among the audiences must refuse the token.
-        if rules.audience.is_empty() && !claims["aud"].is_null() {
+        if rules.audience.is_empty() && !claims["aud"].is_null() && !rules.allows_any_audience {
             return Err(
                 "the token has an audience, but sasl.oauthbearer.expected.audience is not set",
             );
@@ -199,7 +211,8 @@ impl Keys {
         if user.len() > SUBJECT_BYTES_MAX {
             return Err("the token has a subject that is too long for a principal");
         }
-        Ok(Bearer { user: user.to_owned(), until: Wall(until) })
+        let groups = rules.groups.as_ref().map(|claim| Groups::read(&claims, claim)).transpose()?;
+        Ok(Bearer { user: user.to_owned(), groups: groups.unwrap_or_default(), until: Wall(until) })
     }
 
     /// Checks the header and the signature (RFC 7515, 5.2).
@@ -232,6 +245,11 @@ impl Key {
         let fits = |own: &str| own == algorithm || (is_edwards(own) && is_edwards(algorithm));
         self.algorithm.as_deref().is_none_or(fits)
     }
+}
+
+/// Whether the cause of a failed login concerns only the token, so that its holder may be told.
+pub fn is_about_token(why: &str) -> bool {
+    why.starts_with("the token")
 }
 
 /// The refusal after which the key set should be fetched again.
@@ -324,6 +342,8 @@ mod tests {
             issuer: Some("https://id.example".into()),
             skew_s: 30,
             name: "sub".into(),
+            groups: Some("aud".into()),
+            ..TokenRules::default()
         };
         let header = json!({"alg": "ES256", "kid": "one"});
         let claims = json!({
@@ -332,7 +352,8 @@ mod tests {
         });
         let judge = |message: &str, ms| keys.judge(message.as_bytes(), &rules, Wall(now.0 + ms));
         let good = provider.message(&header, &claims);
-        let bearer = Bearer { user: "alice".into(), until: Wall(1_700_000_060_000) };
+        let groups = Groups::new(["kafka", "web"]);
+        let bearer = Bearer { user: "alice".into(), groups, until: Wall(1_700_000_060_000) };
         assert_eq!(judge(&good, 0), Ok(bearer.clone()));
         assert_eq!(judge(&good.replacen(",,", ",a=alice,", 1), 89_000), Ok(bearer));
         assert!(judge(&good.replacen(",,", ",a=bob,", 1), 0).is_err());
@@ -361,7 +382,7 @@ mod tests {
 
     fn rules(audience: &[&str]) -> TokenRules {
         let audience = audience.iter().map(|name| (*name).to_owned()).collect();
-        TokenRules { audience, issuer: None, skew_s: 30, name: "sub".into() }
+        TokenRules { audience, skew_s: 30, name: "sub".into(), ..TokenRules::default() }
     }
 
     #[test]
@@ -381,6 +402,12 @@ mod tests {
             let message = provider.message(&json!({"alg": "ES256"}), &claims);
             let judged = provider.keys().judge(message.as_bytes(), &rules(expected), Wall(0));
             assert_eq!(judged.is_ok(), is_accepted, "{expected:?}, {audience}: {judged:?}");
+            let lax = TokenRules { allows_any_audience: true, ..rules(expected) };
+            let passes = |rules: &TokenRules| {
+                provider.keys().judge(message.as_bytes(), rules, Wall(0)).is_ok()
+            };
+            assert_eq!(passes(&lax), is_accepted || expected.is_empty());
+            assert!(!passes(&TokenRules { needs_issuer: true, ..lax }));
         }
     }
 

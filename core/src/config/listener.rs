@@ -202,11 +202,15 @@ impl SaslConfig {
             value.map(str::trim).filter(|value| !value.is_empty())
         };
         let audience = text("expected.audience").unwrap_or_default().split(',').map(str::trim);
+        let is = |key: &str, value: &str| text(key).is_some_and(|v| v.eq_ignore_ascii_case(value));
         let tokens = TokenRules {
             audience: audience.filter(|name| !name.is_empty()).map(str::to_owned).collect(),
             issuer: text("expected.issuer").map(str::to_owned),
             skew_s: text("clock.skew.seconds").and_then(|s| s.parse().ok()).unwrap_or(30),
             name: text("sub.claim.name").unwrap_or("sub").to_owned(),
+            groups: text("groups.claim.name").map(str::to_owned),
+            allows_any_audience: is("allow.unverified.audience", "true"),
+            needs_issuer: is("allow.unverified.issuer", "false"),
         };
         let time = |key: &str, default_ms| {
             let ms = text(&format!("jwks.endpoint.{key}")).and_then(|ms| ms.parse().ok());

@@ -2,11 +2,12 @@
 
 use crate::acl::{Asker, Asks, Denials};
 use crate::audit::Changes;
-use crate::auth::Principal;
+use crate::auth::{Groups, Principal};
 use crate::base::ListenerId;
 use crate::group::Client;
 use crate::seam::{DiskOp, Fact, Job};
 use sordini_log::{LogId, Mono, Now, Offset};
+use std::net::IpAddr;
 
 /// The time of a step, and where its effects go.
 pub struct TurnContext<'a> {
@@ -35,6 +36,10 @@ pub struct RequestContext {
     pub client: Client,
     /// The authenticated principal.
     pub principal: Principal,
+    /// Its groups, as far as they count at the feature level.
+    pub groups: Groups,
+    /// See [`Asker::origin`].
+    pub origin: Option<IpAddr>,
     /// The client's port; 0 if another node has forwarded the request.
     pub port: u16,
     /// Whether the client has logged in with a delegation token.
@@ -72,7 +77,14 @@ pub(crate) struct LeaderRead {
 impl TurnContext<'_> {
     /// The subject of the current request's ACL checks.
     pub fn asker(&self) -> Asker<'_> {
-        let RequestContext { principal, client, asks, denials, .. } = &self.request;
-        Asker { principal, host: client.host, asks, denials: Some(denials) }
+        let RequestContext { principal, groups, origin, client, asks, denials, .. } = &self.request;
+        Asker {
+            principal,
+            groups,
+            host: client.host,
+            origin: *origin,
+            asks,
+            denials: Some(denials),
+        }
     }
 }

@@ -4,7 +4,7 @@
 //! carrying it out. The forwarding node then sends it again, so clients do not see the change.
 
 use super::Controller;
-use crate::auth::Principal;
+use crate::auth::{Groups, Principal};
 use crate::base::{ConnId, RequestId};
 use crate::context::{RequestContext, TurnContext};
 use crate::peers::Peers;
@@ -15,6 +15,7 @@ use crate::waits::Waits;
 use bytes::Bytes;
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Mono};
+use sordini_mutant::mutant;
 use sordini_raft::NodeId;
 use sordini_wire::message::Message;
 use sordini_wire::message::create_topics::{CreatableTopic, CreateTopicsRequest};
@@ -48,6 +49,8 @@ pub struct ForwardedRequest {
     pub host: Option<std::net::IpAddr>,
     /// In whose name.
     pub principal: Principal,
+    /// With which groups.
+    pub groups: Groups,
     /// Its frame.
     pub request: Bytes,
     /// When it is given up; none if its client is connected to another node.
@@ -81,7 +84,9 @@ impl Controller {
         let (listener, host) = (ctx.request.listener.0, ctx.request.client.host);
         let (principal, request) = (ctx.request.principal.clone(), request.clone());
         let due = Some(ctx.now.mono.after_ms(FORWARDED_MS));
-        self.forward(peers, to, ForwardedRequest { id, listener, host, principal, request, due });
+        let groups = mutant!(U10, ctx.request.groups.clone(), Groups::default());
+        let forwarded = ForwardedRequest { id, listener, host, principal, groups, request, due };
+        self.forward(peers, to, forwarded);
     }
 
     /// Has the controller create topics in the name of a client. Nobody waits for the response: the
@@ -95,12 +100,15 @@ impl Controller {
         topics: Vec<CreatableTopic>,
     ) {
         const VERSION: i16 = 7;
-        let header = RequestHeader {
+        let mut header = RequestHeader {
             request_api_key: CreateTopicsRequest::API_KEY,
             request_api_version: VERSION,
             client_id: Some(client.client.id.clone()),
             ..Default::default()
         };
+        if let Some(origin) = client.origin {
+            header.set_origin(origin, 0);
+        }
         let timeout_ms = FORWARDED_MS as i32;
         let body = CreateTopicsRequest { topics, timeout_ms, ..Default::default() };
         self.forwarding.next += 1;
@@ -109,6 +117,7 @@ impl Controller {
             listener: client.listener.0,
             host: client.client.host,
             principal: client.principal.clone(),
+            groups: client.groups.clone(),
             request: [header.to_bytes(2), body.to_bytes(VERSION)].concat().into(),
             due: Some(now.after_ms(FORWARDED_MS)),
         };
@@ -123,9 +132,9 @@ impl Controller {
         let forwarding = &mut self.forwarding;
         let number = forwarding.next;
         forwarding.next += 1;
-        let ForwardedRequest { listener, host, principal, request, .. } = forwarded.clone();
+        let ForwardedRequest { listener, host, principal, groups, request, .. } = forwarded.clone();
         forwarding.sent.insert(number, (forwarded, to, peers.heard_on(to)));
-        peers.say(to, &Frame::Request { number, listener, host, principal, request }, &[]);
+        peers.say(to, &Frame::Request { number, listener, host, principal, groups, request }, &[]);
     }
 
     /// Fails the requests whose response is lost, and sends declined ones again.

@@ -73,7 +73,7 @@ impl Node {
         let mut admin = Admin {
             draft: Draft::new(&mut self.metadata, &mut self.chance, self.batch_bytes_max),
             config: &self.config,
-            asker: Asker { principal: &principal, host: None, asks: &[], denials: None },
+            asker: Asker::new(&principal, &[], None),
             mutations: Meters::default().purse(Mono(0), Duration::ZERO, None),
             confidence: &mut Confidence::default(),
             listener: ListenerId::default(),

@@ -102,10 +102,11 @@ impl Node {
             Frame::Listeners(all) => {
                 ctx.facts.extend(self.peers.listeners_received(from, all).map(Fact::Warning));
             }
-            Frame::Request { number, listener, host, principal, request } => {
+            Frame::Request { number, listener, host, principal, groups, request } => {
                 let listener = self.peers.own_listener(from, listener);
                 let id = RequestId { conn, seq: number };
-                let asked = ForwardedRequest { id, listener, host, principal, request, due: None };
+                let asked =
+                    ForwardedRequest { id, listener, host, principal, groups, request, due: None };
                 if self.peers.is_new_request(conn, number) {
                     self.controller.on_forwarded(asked);
                 }

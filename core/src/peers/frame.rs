@@ -9,8 +9,8 @@
 //! it does not know them, so that releases can be mixed during a rolling upgrade. One that must be
 //! understood is sent only from its [level](Frame::level) on.
 
-use crate::auth::Principal;
 use crate::auth::confidence::Hidden;
+use crate::auth::{Groups, Principal};
 use crate::base::DirectoryId;
 use crate::base::mirror::messages::MirrorMessage;
 use crate::base::replica_set;
@@ -71,6 +71,9 @@ pub const ROSTER_REQUEST: [u8; 11] = [5, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xf
 
 /// The kind of a [`Frame::Request`].
 pub const REQUEST: u8 = 4;
+
+/// The same if it has groups, which follow the principal as `u16 count | names`.
+pub const REQUEST_WITH_GROUPS: u8 = 29;
 
 /// The kind of a [`Frame::Credentials`].
 pub const CREDENTIALS: u8 = 24;
@@ -160,6 +163,7 @@ pub enum Frame {
         listener: u16,
         host: Option<IpAddr>,
         principal: Principal,
+        groups: Groups,
         request: Bytes,
     },
     /// The answer to it; `None` if it cannot be taken now.
@@ -288,13 +292,17 @@ impl Frame {
                 out.put_u64(log.0);
                 out.put_u32(*epoch);
             }
-            Frame::Request { number, listener, host, principal, request } => {
-                out.put_u8(REQUEST);
+            Frame::Request { number, listener, host, principal, groups, request } => {
+                out.put_u8(if groups.is_empty() { REQUEST } else { REQUEST_WITH_GROUPS });
                 out.put_u64(*number);
                 out.put_u16(*listener);
                 put_text(out, &host.map(|host| host.to_string()).unwrap_or_default());
                 put_text(out, &principal.kind);
                 put_text(out, &principal.name);
+                if !groups.is_empty() {
+                    out.put_u16(groups.len() as u16);
+                    groups.iter().for_each(|group| put_text(out, &group.name));
+                }
                 out.put_slice(request);
             }
             Frame::Answer { number, answer } => {
@@ -428,12 +436,15 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
             let log = LogId(bytes.try_get_u64().ok()?);
             Frame::Leads { log, epoch: bytes.try_get_u32().ok()? }
         }
-        REQUEST => {
+        kind @ (REQUEST | REQUEST_WITH_GROUPS) => {
             let (number, listener) = (bytes.try_get_u64().ok()?, bytes.try_get_u16().ok()?);
             let host = text(bytes)?.parse().ok();
             let principal = Principal { kind: name(bytes)?, name: name(bytes)? };
+            let count = if kind == REQUEST { 0 } else { bytes.try_get_u16().ok()? };
+            let names = (0..count).map(|_| text(bytes)).collect::<Option<Vec<_>>>()?;
+            let groups = Groups::new(names.iter().map(String::as_str));
             let request = std::mem::take(bytes);
-            return Some(Frame::Request { number, listener, host, principal, request });
+            return Some(Frame::Request { number, listener, host, principal, groups, request });
         }
         5 => {
             let (number, is_some) = (bytes.try_get_u64().ok()?, flag(bytes)?);

@@ -8,19 +8,23 @@
 
 use super::Shard;
 use crate::api::{self, Stop, api_versions, sasl_authenticate, sasl_handshake};
-use crate::auth::Principal;
 use crate::auth::accounts::{Exchange, Verdict};
 use crate::auth::entry::{Proof, Stage};
 use crate::auth::mechanism::Mechanism;
+use crate::auth::{Groups, Principal};
 use crate::base::{ConnId, RequestId};
 use crate::node::Node;
 use crate::response::Reply;
 use crate::seam::{Body, CloseReason, Fact, Now, Outbox};
 use bytes::{BufMut, Bytes, BytesMut};
 use sordini_log::Mono;
+use sordini_wire::api::{ApiKey, request_header_version};
+use sordini_wire::message::Message;
+use sordini_wire::message::header::RequestHeader;
 use sordini_wire::message::sasl_authenticate::SaslAuthenticateRequest;
 use sordini_wire::message::sasl_handshake::SaslHandshakeRequest;
-use sordini_wire::primitive::Str;
+use sordini_wire::primitive::{Reader, Str};
+use std::net::IpAddr;
 
 /// What became of a request.
 pub(super) enum Entered {
@@ -57,6 +61,7 @@ impl Shard {
                 Verdict::More(word) | Verdict::UnknownKey(word) | Verdict::Known { word, .. } => {
                     Some(framed(&word.0))
                 }
+                Verdict::Member { .. } => Some(framed(&[])),
                 Verdict::Unknown(_) => None,
             };
             self.judge(now, id, frame, bare, out);
@@ -82,6 +87,7 @@ impl Shard {
             }
             (sasl_authenticate::KEY, Stage::Telling { .. }) => {
                 let (call, request) = api::read::<SaslAuthenticateRequest>(id, frame)?;
+                entry.origin = entry.origin.or(origin(frame));
                 let said = |verdict: &Verdict, lifetime_ms| {
                     Some(sasl_authenticate::answer(verdict, lifetime_ms).encode(call))
                 };
@@ -149,7 +155,7 @@ impl Shard {
             out.facts.push(Fact::UnknownKey { listener: listener.0 });
         }
         let mut lifetime_ms = 0;
-        if let Verdict::Known { user, until, .. } = &verdict {
+        if let Verdict::Known { user, until, .. } | Verdict::Member { user, until, .. } = &verdict {
             let principal = Principal::user(user.as_str());
             if session.entry.proof.is_some() && session.principal != principal {
                 verdict =
@@ -165,8 +171,13 @@ impl Shard {
                 lifetime_ms = shortest_ms.unwrap_or(0);
                 session.was_stored_user =
                     self.node.metadata().users().contains_key(&*principal.name);
+                let origin = session.entry.origin;
                 session.let_in(principal, Proof { mechanism, until }, self.node.limits());
                 session.entry.has_delegation_token = is_delegated;
+                session.entry.origin = origin;
+                if let Verdict::Member { groups, .. } = &verdict {
+                    session.entry.groups = Groups::new(groups.iter().map(|name| &**name));
+                }
             }
         }
         let answer = said(&verdict, lifetime_ms).map(Body::secret);
@@ -212,6 +223,13 @@ impl Shard {
             }
         }
     }
+}
+
+/// The address of the HTTP caller that a request's header names.
+pub(super) fn origin(frame: &Bytes) -> Option<IpAddr> {
+    let head = api::peek(frame).ok()?;
+    let version = request_header_version(ApiKey(head.key), head.version)?;
+    RequestHeader::decode(&mut Reader::new(frame.clone()), version).ok()?.origin_address()
 }
 
 /// A token as old clients read it.

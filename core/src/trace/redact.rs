@@ -10,6 +10,9 @@ use crate::peers::frame::{self, Frame};
 use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
 
+/// The frames of a peer that can have a secret.
+const SECRET_KINDS: [u8; 3] = [frame::REQUEST, frame::REQUEST_WITH_GROUPS, frame::CREDENTIALS];
+
 /// What the next frame of a connection is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sender {
@@ -69,9 +72,7 @@ impl Stream {
                     let is_secret = match sender {
                         Sender::Client => key.is_some_and(has_secrets),
                         Sender::Token => true,
-                        Sender::Peer => {
-                            matches!(head.get(4), Some(&(frame::REQUEST | frame::CREDENTIALS)))
-                        }
+                        Sender::Peer => head.get(4).is_some_and(|kind| SECRET_KINDS.contains(kind)),
                     };
                     if is_secret && left > 0 {
                         let head = std::mem::take(head);
@@ -261,7 +262,15 @@ mod tests {
         let forward = |request: Vec<u8>| {
             let principal = crate::auth::Principal { kind: "User".into(), name: "admin".into() };
             let request = Bytes::from(request).slice(4..);
-            Frame::Request { number: 1, listener: 0, host: None, principal, request }.head(0)
+            Frame::Request {
+                number: 1,
+                listener: 0,
+                host: None,
+                principal,
+                groups: Default::default(),
+                request,
+            }
+            .head(0)
         };
         let all = |password| {
             let (short, other) = (Frame::WantProducerIds.head(0), forward(frame(19, &[1; 30])));

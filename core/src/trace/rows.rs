@@ -470,6 +470,7 @@ variants!(Verdict {
     1 Known { user, word, until },
     2 Unknown(why),
     3 UnknownKey(word),
+    4 Member { user, groups, until },
 });
 
 fields!(MachineSetup {

@@ -180,7 +180,14 @@ fn frame(chance: &mut Chance, sender: &Node, receiver: &Node) -> (Frame, Bytes) 
         10 => Frame::ProducerIds(number as i64..end.0 as i64),
         11 | 12 => {
             let (principal, request) = (Principal::default(), create("u", 3));
-            Frame::Request { number, listener: epoch as u16, host: None, principal, request }
+            Frame::Request {
+                number,
+                listener: epoch as u16,
+                host: None,
+                principal,
+                groups: Default::default(),
+                request,
+            }
         }
         13 | 14 => {
             let state = match log {

@@ -9,6 +9,7 @@ impl Frame {
     /// extension that the receiver may skip has the base level.
     pub fn level(&self) -> FeatureLevel {
         match self {
+            Frame::Request { groups, .. } if !groups.is_empty() => FeatureLevel::ACL_GROUPS,
             Frame::Hello(_)
             | Frame::Handshake(_)
             | Frame::Membership(_)

@@ -86,6 +86,15 @@ fn all() -> Vec<Frame> {
             listener: 2,
             host: "::1".parse().ok(),
             principal: Principal::user("CN=alice"),
+            groups: Groups::default(),
+            request: Bytes::from_static(b"request"),
+        },
+        Frame::Request {
+            number: 1,
+            listener: 2,
+            host: None,
+            principal: Principal::user("alice"),
+            groups: Groups::new(["dev", "ops"]),
             request: Bytes::from_static(b"request"),
         },
         Frame::Answer { number: 1, answer: Some(Bytes::from_static(b"answer")) },
@@ -232,6 +241,7 @@ fn a_released_frame_keeps_its_feature_level() {
     for frame in all() {
         let head = frame.head(0).split_off(4);
         let level = match head.strip_prefix(&EXTENSION).unwrap_or(&head[..]) {
+            [29, ..] => 5,
             [0..=18 | 20..=23 | 40 | 50..=59 | 70, ..] | [30, 1..=5, ..] => 1,
             [90 | 91, ..] => 2,
             [19 | 100, ..] | [30, 6, 0..=8, ..] => 3,

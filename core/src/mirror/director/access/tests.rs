@@ -118,7 +118,7 @@ fn entries_that_cannot_apply_or_that_the_source_lacks_are_reported() {
 fn may_read(all: &BTreeSet<Acl>, topic: &str) -> bool {
     let (mut acls, principal) = (Acls::default(), &Principal::user("app"));
     all.iter().for_each(|acl| _ = acls.add(acl));
-    let asker = Asker { principal, host: None, asks: &[], denials: None };
+    let asker = Asker::new(principal, &[], None);
     Authorizer::default().allows(&acls, asker, Operation::Read, Kind::Topic, topic)
 }
 
