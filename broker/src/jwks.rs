@@ -4,7 +4,6 @@
 //! names an unknown key. After a failure the previous keys stay in use and the fetch is retried.
 
 mod endpoint;
-pub mod tls;
 
 use anyhow::{Context, Result, anyhow};
 use bytes::Bytes;

@@ -55,12 +55,12 @@ pub mod users;
 pub use builder::Builder;
 pub use certificates::Certificates;
 pub use handle::Broker;
-#[doc(hidden)]
-pub use jwks::tls::TlsConnector;
 pub use local_cluster::LocalCluster;
 pub use monitor::Monitor;
 pub use server::{Bound, Server};
 pub use sordini_client as client;
+#[doc(hidden)]
+pub use sordini_client::oauth::TlsConnector;
 pub use sordini_net::listen;
 pub use topics::parse_topic;
 

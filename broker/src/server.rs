@@ -357,7 +357,8 @@ impl Server {
         let connections_max = sources::connections_max(disk.descriptors().limit);
         let mut host = DiskHost::new(disk, setup.started, setup.audit.clone());
         let credentials = CredentialStore::Directory(setup.data.clone());
-        host.sources = Some(SourceThreads::new(credentials, connections_max));
+        let endpoints = sources::token_endpoints(&setup.config);
+        host.sources = Some(SourceThreads::new(credentials, connections_max, endpoints));
         let (gate, log) = (setup.gate(on_ready), ClusterLog::new(setup.options.peers.clone()));
         host.refetch = jwks::follow(&setup.config, &setup.waker)?;
         setup.certificates.watch()?;

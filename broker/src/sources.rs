@@ -9,6 +9,7 @@ mod link;
 pub(crate) use credentials::CredentialStore;
 
 use link::Link;
+use sordini_core::config::broker::BrokerConfig;
 use sordini_core::seam::source::{SourceCall, SourceRequest, SourceResult};
 use sordini_net::{SourceReply, Sources};
 use std::collections::{BTreeMap, VecDeque};
@@ -32,6 +33,11 @@ pub(crate) fn descriptors(limit: u64) -> u64 {
     connections_max(limit) - CONNECTIONS_MIN
 }
 
+/// The OAuth token endpoints that mirrors may use, separated by commas.
+pub(crate) fn token_endpoints(config: &BrokerConfig) -> String {
+    config.given.get("mirror.oauth.allowed.urls").cloned().unwrap_or_default()
+}
+
 /// A mirror, a lane and an address.
 type Route = (String, u8, String);
 type Call = (SourceCall, SourceReply);
@@ -53,14 +59,25 @@ pub(crate) struct SourceThreads {
     queues: Queues,
     connections_max: usize,
     credentials: CredentialStore,
+    token_endpoints: String,
     /// The thread of the latest operation on the credentials.
     storing: Option<JoinHandle<()>>,
 }
 
 impl SourceThreads {
-    pub fn new(credentials: CredentialStore, connections_max: u64) -> SourceThreads {
+    pub fn new(
+        credentials: CredentialStore,
+        connections_max: u64,
+        token_endpoints: String,
+    ) -> SourceThreads {
         let connections_max = connections_max as usize;
-        SourceThreads { queues: Queues::default(), connections_max, credentials, storing: None }
+        SourceThreads {
+            queues: Queues::default(),
+            connections_max,
+            credentials,
+            token_endpoints,
+            storing: None,
+        }
     }
 
     fn call(&mut self, call: SourceCall, reply: SourceReply) {
@@ -78,7 +95,8 @@ impl SourceThreads {
             )));
         }
         let (shared, own) = (self.queues.clone(), route.clone());
-        let run = move || Worker { queues: shared, route: own, has_queue: true }.run();
+        let link = Link::new(self.token_endpoints.clone());
+        let run = move || Worker { queues: shared, route: own, has_queue: true }.run(link);
         match thread::Builder::new().name("mirror".into()).spawn(run) {
             Ok(_) => {
                 let calls = VecDeque::from([(call, reply)]);
@@ -138,8 +156,7 @@ struct Worker {
 }
 
 impl Worker {
-    fn run(mut self) {
-        let mut link = Link::default();
+    fn run(mut self, mut link: Link) {
         while let Some((call, reply)) = self.next() {
             let result = link.call(&call);
             // Otherwise each of the requests behind it would wait for a timeout of its own.

@@ -15,8 +15,9 @@ use sordini_client::{AuthenticationFailed, Cluster, Connection, LocalBroker};
 use sordini_client::{Credentials, Security, bearer_message};
 use sordini_core::acl::Asker;
 pub use sordini_core::acl::{CLUSTER, Kind, Operation};
-use sordini_core::auth::Principal;
 use sordini_core::auth::accounts::Mechanism;
+use sordini_core::auth::token::Bearer;
+use sordini_core::auth::{Groups, Principal};
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::listener::own_key;
 use sordini_core::seam::ListenerId;
@@ -28,6 +29,7 @@ use std::time::Duration;
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// ACL checks per turn of the event loop.
 const CHECKS_PER_TURN: usize = 256;
+const NO_BEARER: &str = "no listener has OAUTHBEARER in sasl.enabled.mechanisms";
 
 /// The SASL listeners of a broker.
 #[derive(Clone)]
@@ -48,6 +50,7 @@ pub struct Users {
 /// A user whose credentials the broker has accepted.
 pub struct User {
     principal: Principal,
+    groups: Groups,
     /// When the credentials expire, in milliseconds since the Unix epoch.
     until: Option<i64>,
     host: IpAddr,
@@ -99,7 +102,8 @@ impl Users {
             self.audit.failed_login(host, HTTP, "no SASL mechanism takes these credentials");
         }
         for &(listener, mechanism) in &methods {
-            let security = self.security((listener, mechanism), credentials, trust)?;
+            let security =
+                self.security((listener, mechanism), credentials, trust)?.on_behalf_of(host);
             let mut connector =
                 self.connector.clone().via(listener, host).with_login(security.clone());
             match Connection::local(&connector, LOGIN_TIMEOUT) {
@@ -107,8 +111,11 @@ impl Users {
                 connected => connected.context("the broker does not accept logins yet")?,
             };
             let identity = match credentials {
-                Credentials::Password { user, .. } => Some((user.clone(), None)),
-                Credentials::Token(token) => self.subject(listener, token)?,
+                Credentials::Password { user, .. } => Some((user.clone(), Groups::default(), None)),
+                Credentials::Token(token) => {
+                    let bearer = self.bearer(listener, token)?.ok();
+                    bearer.map(|bearer| (bearer.user, bearer.groups, Some(bearer.until.0)))
+                }
             };
             if let Some(inner) = &self.inter_broker
                 && let Some(method) = inner_method(inner, &methods, listener, &security)
@@ -116,11 +123,13 @@ impl Users {
                 // Without usable TLS settings for it, the caller's listener remains.
                 && let Ok(login) = self.security(method, credentials, trust)
             {
-                connector = connector.with_inter_broker(inner.clone(), Some(login));
+                connector =
+                    connector.with_inter_broker(inner.clone(), Some(login.on_behalf_of(host)));
             }
             let (node, reports) = (self.node, self.reports.clone());
-            return Ok(identity.map(|(name, until)| User {
+            return Ok(identity.map(|(name, groups, until)| User {
                 principal: Principal::user(name),
+                groups,
                 until,
                 host,
                 security,
@@ -150,7 +159,7 @@ impl Users {
     /// Whether two listeners take the credentials for the same user. Each has its rules for tokens.
     fn is_same_user(&self, credentials: &Credentials, listeners: [ListenerId; 2]) -> Result<bool> {
         let Credentials::Token(token) = credentials else { return Ok(true) };
-        let name = |listener| anyhow::Ok(self.subject(listener, token)?.map(|(name, _)| name));
+        let name = |listener| anyhow::Ok(self.bearer(listener, token)?.map(|b| (b.user, b.groups)));
         Ok(name(listeners[0])? == name(listeners[1])?)
     }
 
@@ -177,14 +186,20 @@ impl Users {
         })
     }
 
-    /// The user that a token names, and its expiry.
-    fn subject(&self, listener: ListenerId, token: &str) -> Result<Option<(String, Option<i64>)>> {
+    /// Why the first OAUTHBEARER listener rejects a token, if it does. Blocks.
+    pub fn token_refusal(&self, token: &str) -> Result<Option<&'static str>> {
+        match self.methods.iter().find(|(_, mechanism)| *mechanism == Mechanism::Bearer) {
+            Some((listener, _)) => Ok(self.bearer(*listener, token)?.err()),
+            None => Ok(Some(NO_BEARER)),
+        }
+    }
+
+    /// Whom a token names on a listener, or why it is rejected there.
+    fn bearer(&self, listener: ListenerId, token: &str) -> Result<Result<Bearer, &'static str>> {
         let message = bearer_message(token);
         self.reports.inspect(move |shard, now| {
-            let sasl = shard.node().config().sasl(listener)?;
-            let accounts = shard.node().accounts();
-            let bearer = accounts.bearer(now.wall, (listener, sasl), message.as_bytes())?;
-            Some((bearer.user, Some(bearer.until.0)))
+            let sasl = shard.node().config().sasl(listener).ok_or(NO_BEARER)?;
+            shard.node().accounts().verify_bearer(now.wall, (listener, sasl), message.as_bytes())
         })
     }
 }
@@ -230,6 +245,11 @@ impl User {
         &self.principal.name
     }
 
+    /// The names of the groups in its token.
+    pub fn groups(&self) -> impl Iterator<Item = &str> {
+        self.groups.iter().map(|group| &*group.name)
+    }
+
     /// Whether the credentials were a token that has expired since.
     pub fn is_expired(&self) -> bool {
         self.until.is_some_and(|until| until <= sordini_client::time::now_ms())
@@ -247,8 +267,10 @@ impl User {
         for chunk in names.chunks(CHECKS_PER_TURN) {
             let chunk: Vec<String> = chunk.iter().map(|name| (*name).to_owned()).collect();
             let (principal, host) = (self.principal.clone(), Some(self.host));
+            let groups = self.groups.clone();
             all.extend(self.reports.inspect(move |shard, _| {
-                let asker = Asker { principal: &principal, host, asks: &[], denials: None };
+                let groups = groups.at(shard.node().metadata().feature_level());
+                let asker = Asker::new(&principal, &groups, host);
                 let (config, acls) = (shard.node().config(), shard.node().metadata().acls());
                 let allows = |name: &String| {
                     let authorizer = config.authorizer.as_ref();

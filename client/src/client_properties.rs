@@ -1,5 +1,6 @@
 //! Connection properties of clients, by the names of Kafka's Java client or of librdkafka.
 
+use crate::oauth::settings as oauth;
 use crate::{properties, text};
 use anyhow::{Context, Result, bail};
 use std::collections::BTreeMap;
@@ -36,9 +37,11 @@ const KEY: [&str; 2] = ["ssl.keystore.key", "ssl.keystore.location"];
 
 /// librdkafka's own names, each with Java's keys for the same setting. The first of those takes
 /// the translated value.
-const LIBRDKAFKA: [(&str, &[&str]); 10] = [
+const LIBRDKAFKA: [(&str, &[&str]); 12] = [
     ("metadata.broker.list", &["bootstrap.servers"]),
     ("sasl.mechanisms", &["sasl.mechanism"]),
+    ("sasl.oauthbearer.client.id", &[oauth::CLIENT_ID]),
+    ("sasl.oauthbearer.client.secret", &[oauth::CLIENT_SECRET]),
     ("sasl.password", &["sasl.jaas.config"]),
     ("sasl.username", &["sasl.jaas.config"]),
     ("ssl.ca.location", &[TRUSTSTORE[1], TRUSTSTORE[0]]),
@@ -51,7 +54,7 @@ const LIBRDKAFKA: [(&str, &[&str]); 10] = [
 
 /// Whether [`Security`](crate::Security) obeys a key.
 pub fn is_supported(key: &str) -> bool {
-    JAVA.contains(&key) || !java_keys(key).is_empty()
+    JAVA.contains(&key) || oauth::is_supported(key) || !java_keys(key).is_empty()
 }
 
 fn java_keys(key: &str) -> &'static [&'static str] {

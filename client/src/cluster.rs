@@ -1,12 +1,16 @@
 //! Cluster metadata and one connection per broker.
 
+mod bootstrap;
+
 use super::connection::{
     CONNECT_TIMEOUT, Connector, Disconnected, RESPONSE_TIMEOUT, is_disconnected, is_untrusted,
 };
 use super::error::is_retriable;
 use super::request::Request;
 use super::{Address, AuthenticationFailed, Brokers, Connection, Security, check_code};
+use crate::oauth::source::NoToken;
 use anyhow::{Context, Result, anyhow, ensure};
+use bootstrap::open_any;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
@@ -72,7 +76,8 @@ impl Dialer {
         });
         opened.map_err(|error| {
             // Then the address is not the cause.
-            if connector.is_some() || error.is::<AuthenticationFailed>() || is_untrusted(&error) {
+            let is_login = error.is::<AuthenticationFailed>() || error.is::<NoToken>();
+            if connector.is_some() || is_login || is_untrusted(&error) {
                 return error.context(format!("cannot connect to node {node}"));
             }
             error.context(format!(
@@ -449,25 +454,6 @@ impl Cluster {
             }
         }
     }
-}
-
-/// Connects to the first broker that responds, dividing `wait` among them. Returns the last error.
-fn open_any<'a>(
-    brokers: impl Iterator<Item = &'a Address> + Clone,
-    security: &Security,
-    wait: Duration,
-) -> Result<Connection> {
-    let started = Instant::now();
-    let mut last = None;
-    let mut left = brokers.clone().count() as u32;
-    for address in brokers {
-        match Connection::open(address, security, wait.saturating_sub(started.elapsed()) / left) {
-            Ok(connection) => return Ok(connection),
-            Err(error) => last = Some(error),
-        }
-        left -= 1;
-    }
-    Err(last.expect("there is at least one"))
 }
 
 /// Converts a topic's metadata; fails if it has an error or a partition has no leader.

@@ -5,6 +5,7 @@
 //! requests.
 
 mod raw;
+mod renewal;
 
 pub use raw::RawConnection;
 
@@ -92,6 +93,9 @@ pub struct Connection {
     response_bytes_max: usize,
     /// How long its SASL session lasts, if that ends.
     pub(crate) session_lifetime: Option<Duration>,
+    renewal: renewal::Renewal,
+    /// See [`Security::on_behalf_of`].
+    pub(crate) caller: Option<IpAddr>,
     /// See [`crate::Cluster::set_origin`].
     pub(crate) origin: Option<(IpAddr, u64)>,
 }
@@ -106,13 +110,21 @@ pub struct RequestHandle {
 impl Connection {
     /// Connects, negotiates versions and authenticates. `wait` limits the first two steps each.
     pub fn open(address: &Address, security: &Security, wait: Duration) -> Result<Connection> {
+        let mut connection = Connection::unauthenticated(address, security, wait)?;
+        security.authenticate(&mut connection)?;
+        Ok(connection)
+    }
+
+    pub(crate) fn unauthenticated(
+        address: &Address,
+        security: &Security,
+        wait: Duration,
+    ) -> Result<Connection> {
         // Sockets reject a zero timeout.
         let wait = wait.max(Duration::from_millis(1));
         let stream = address.connect(wait.min(CONNECT_TIMEOUT))?;
         let link = security.link(stream, address)?;
-        let mut connection = Connection::over(link, address, wait, RESPONSE_BYTES_MAX)?;
-        security.authenticate(&mut connection)?;
-        Ok(connection)
+        Connection::over(link, address, wait, RESPONSE_BYTES_MAX)
     }
 
     /// Connects to a broker in this process, without TLS.
@@ -144,6 +156,8 @@ impl Connection {
             read_timeout: RESPONSE_TIMEOUT,
             response_bytes_max,
             session_lifetime: None,
+            renewal: renewal::Renewal::default(),
+            caller: None,
             origin: None,
         };
         connection.set_read_timeout(wait.min(RESPONSE_TIMEOUT))?;
@@ -177,7 +191,7 @@ impl Connection {
         let socket = self.link.socket();
         let peeked = socket.set_nonblocking(true).and_then(|()| socket.peek(&mut [0]));
         let is_empty = peeked.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
-        socket.set_nonblocking(false).is_ok() && is_empty
+        socket.set_nonblocking(false).is_ok() && is_empty && self.renewal.early.is_empty()
     }
 
     /// Returns the underlying socket.
@@ -227,9 +241,12 @@ impl Connection {
     /// Sends a request without waiting. The caller must [`Connection::receive`] the response,
     /// except for a Produce with `acks=0`, which has none.
     pub fn send<R: Request>(&mut self, request: &R, version: i16) -> Result<RequestHandle> {
+        self.renew_session()?;
         self.correlation = self.correlation.wrapping_add(1) & i32::MAX;
         let handle = RequestHandle { correlation: self.correlation, version };
-        let parts = encode_for(request, version, handle.correlation, self.origin)?;
+        let number = self.origin.map_or(0, |(_, number)| number);
+        let origin = self.caller.map(|caller| (caller, number)).or(self.origin);
+        let parts = encode_for(request, version, handle.correlation, origin)?;
         let encode_assignment =
             write_parts(&mut self.link, &parts).and_then(|()| self.link.flush());
         encode_assignment.map_err(|error| {
@@ -242,6 +259,9 @@ impl Connection {
     /// Waits up to `wait` for the next response to start arriving. Also true if the connection has
     /// closed, which [`Connection::receive`] then reports.
     pub fn has_response(&mut self, wait: Duration) -> Result<bool> {
+        if !self.renewal.early.is_empty() {
+            return Ok(true);
+        }
         let seen = self.link.waits(wait);
         self.link.socket().set_read_timeout(Some(self.read_timeout))?;
         seen.map_err(|error| {
@@ -259,7 +279,7 @@ impl Connection {
     fn response<R: Request>(&mut self, handle: RequestHandle) -> Result<Reader> {
         let frame = match self.is_broken {
             true => Err(io::Error::other("an earlier request on the connection has failed")),
-            false => read_frame_within(&mut self.link, self.response_bytes_max),
+            false => self.next_frame(handle.correlation),
         };
         self.is_broken = frame.is_err();
         let frame = frame.map_err(|error| {

@@ -36,6 +36,7 @@ mod coordinator;
 mod error;
 pub mod group_offsets;
 mod listing;
+pub mod oauth;
 pub mod offsets;
 pub mod producer;
 pub mod properties;

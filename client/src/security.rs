@@ -3,6 +3,7 @@
 use super::Address;
 use super::connection::Connection;
 use super::transport::Transport;
+use crate::oauth::source::TokenSource;
 use crate::{client_properties, tls};
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
@@ -12,6 +13,7 @@ use rustls::ClientConfig;
 use sordini_core::auth::accounts::Mechanism;
 use sordini_core::auth::jaas::Login;
 use sordini_core::auth::scram::client::Client;
+use sordini_core::auth::token::is_about_token;
 use sordini_core::config::listener::Protocol;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::sasl_authenticate::SaslAuthenticateRequest;
@@ -19,7 +21,7 @@ use sordini_wire::message::sasl_handshake::SaslHandshakeRequest;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
-use std::net::TcpStream;
+use std::net::{IpAddr, TcpStream};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +31,9 @@ use std::time::Duration;
 pub struct Security {
     tls: Option<Arc<ClientConfig>>,
     login: Option<(Mechanism, Credentials)>,
+    /// For OAUTHBEARER without fixed credentials.
+    tokens: Option<Arc<TokenSource>>,
+    caller: Option<IpAddr>,
     /// The user name and the password are those of a delegation token.
     is_delegated: bool,
     /// The value of `bootstrap.servers`, if the properties had one.
@@ -51,7 +56,7 @@ pub enum Credentials {
 
 /// The cause of an error if the broker rejected the credentials.
 #[derive(Debug)]
-pub struct AuthenticationFailed(String);
+pub struct AuthenticationFailed(pub(crate) String);
 
 impl std::fmt::Display for AuthenticationFailed {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -69,7 +74,7 @@ pub fn bearer_message(token: &str) -> String {
 /// Omits the password.
 impl std::fmt::Debug for Security {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let mechanism = self.login.as_ref().map(|(mechanism, _)| mechanism);
+        let mechanism = self.mechanism();
         f.debug_struct("Security").field("mechanism", &mechanism).finish_non_exhaustive()
     }
 }
@@ -84,6 +89,17 @@ impl Security {
         Security { tls, login: Some((mechanism, credentials)), ..Security::default() }
     }
 
+    /// Logs in for a caller at another address. Sordini then allows only what its ACLs allow from
+    /// both that address and the connection's own. Other brokers ignore it.
+    pub fn on_behalf_of(self, caller: IpAddr) -> Security {
+        Security { caller: Some(caller), ..self }
+    }
+
+    /// A current OAuth token, if the properties name a source of them. It may ask the provider.
+    pub fn access_token(&self) -> Result<Option<String>> {
+        self.tokens.as_ref().map(|tokens| tokens.token()).transpose()
+    }
+
     /// The TLS settings, if any.
     pub fn tls(&self) -> Option<&Arc<ClientConfig>> {
         self.tls.as_ref()
@@ -91,17 +107,18 @@ impl Security {
 
     /// The SASL mechanism, if any.
     pub fn mechanism(&self) -> Option<Mechanism> {
-        self.login.as_ref().map(|(mechanism, _)| *mechanism)
+        let fixed = self.login.as_ref().map(|(mechanism, _)| *mechanism);
+        fixed.or(self.tokens.as_ref().map(|_| Mechanism::Bearer))
     }
 
-    /// The SASL credentials, if any.
+    /// The SASL credentials, if they are fixed.
     pub fn credentials(&self) -> Option<&Credentials> {
         self.login.as_ref().map(|(_, credentials)| credentials)
     }
 
     /// Whether it has neither TLS nor SASL.
     pub fn is_plaintext(&self) -> bool {
-        self.tls.is_none() && self.login.is_none()
+        self.tls.is_none() && self.mechanism().is_none()
     }
 
     /// Reads a client properties file. Keys unrelated to security are ignored.
@@ -126,8 +143,9 @@ impl Security {
         } else {
             None
         };
-        let mut is_delegated = false;
-        let login = if protocol.sasl {
+        let brokers = client_properties::brokers(given).map(str::to_owned);
+        let mut security = Security { tls, brokers, ..Security::default() };
+        if protocol.sasl {
             let given = client_properties::to_java(given, "sasl.")?;
             let keys = |key: &str| given.get(key).map(String::as_str).filter(|v| !v.is_empty());
             let named = keys("sasl.mechanism").unwrap_or_default();
@@ -138,6 +156,10 @@ impl Security {
                     _ => format!("sasl.mechanism={named}: expected {known}"),
                 }
             })?;
+            if mechanism == Mechanism::Bearer {
+                security.tokens = Some(TokenSource::shared(&given)?);
+                return Ok(security);
+            }
             let line = keys("sasl.jaas.config").context(
                 "sasl.jaas.config is missing; set it, or sasl.username and sasl.password",
             )?;
@@ -147,19 +169,13 @@ impl Security {
                 value.with_context(|| format!("sasl.jaas.config has no {name}"))
             };
             let (user, password) = (option("username")?, option("password")?);
-            is_delegated = option("tokenauth").is_ok_and(|is| is.eq_ignore_ascii_case("true"));
+            let is_delegated = option("tokenauth").is_ok_and(|is| is.eq_ignore_ascii_case("true"));
             let is_scram = matches!(mechanism, Mechanism::Scram(_));
             ensure!(is_scram || !is_delegated, "tokenauth needs a SCRAM sasl.mechanism");
-            Some((mechanism, Credentials::Password { user, password }))
-        } else {
-            None
-        };
-        Ok(Security {
-            tls,
-            login,
-            is_delegated,
-            brokers: client_properties::brokers(given).map(str::to_owned),
-        })
+            security.login = Some((mechanism, Credentials::Password { user, password }));
+            security.is_delegated = is_delegated;
+        }
+        Ok(security)
     }
 
     /// Wraps a socket in TLS, if configured.
@@ -172,7 +188,29 @@ impl Security {
 
     /// Authenticates with SASL, if configured.
     pub(super) fn authenticate(&self, connection: &mut Connection) -> Result<()> {
-        let Some((mechanism, credentials)) = &self.login else { return Ok(()) };
+        connection.caller = self.caller;
+        if let Some(tokens) = &self.tokens {
+            let login = (Mechanism::Bearer, Credentials::Token(tokens.token()?));
+            self.log_in(connection, &login).inspect_err(|error| {
+                if error.is::<AuthenticationFailed>() {
+                    tokens.note_rejection();
+                }
+            })?;
+        } else if let Some(login) = &self.login {
+            self.log_in(connection, login)?;
+        }
+        // A fixed token cannot extend its session.
+        if !matches!(self.credentials(), Some(Credentials::Token(_))) {
+            connection.plan_renewal(self);
+        }
+        Ok(())
+    }
+
+    fn log_in(
+        &self,
+        connection: &mut Connection,
+        (mechanism, credentials): &(Mechanism, Credentials),
+    ) -> Result<()> {
         let request =
             SaslHandshakeRequest { mechanism: mechanism.name().into(), ..Default::default() };
         let response = connection.call(&request)?;
@@ -186,7 +224,11 @@ impl Security {
         }
         let (user, password) = match credentials {
             Credentials::Password { user, password } => (user, password),
-            Credentials::Token(token) => return present_token(connection, token),
+            Credentials::Token(token) => {
+                let extensions =
+                    self.tokens.as_ref().map_or("", |tokens| tokens.extensions.as_str());
+                return present_token(connection, token, extensions);
+            }
         };
         let hash = match mechanism {
             Mechanism::Plain => {
@@ -194,7 +236,7 @@ impl Security {
                 return Ok(());
             }
             Mechanism::Scram(hash) => *hash,
-            Mechanism::Bearer => bail!("sasl.mechanism: this client supports only PLAIN and SCRAM"),
+            Mechanism::Bearer => bail!("OAUTHBEARER needs a token, not a password"),
         };
         let mut random = [0; 24];
         let source =
@@ -216,13 +258,19 @@ impl Security {
 }
 
 /// Authenticates with OAUTHBEARER. The broker responds to a valid token with an empty message.
-fn present_token(connection: &mut Connection, token: &str) -> Result<()> {
-    if exchange_token(connection, "", &bearer_message(token))?.is_empty() {
+fn present_token(connection: &mut Connection, token: &str, extensions: &str) -> Result<()> {
+    let mut message = bearer_message(token);
+    message.insert_str(message.len() - 1, extensions);
+    if exchange_token(connection, "", &message)?.is_empty() {
         return Ok(());
     }
-    let _ = exchange_token(connection, "", "\x01"); // acknowledges the refusal, which always fails
-    let address = connection.address();
-    bail!(AuthenticationFailed(format!("authentication failed at {address}: invalid token")))
+    // The response to this acknowledgement is an error, which may have the cause.
+    let auth_bytes = Bytes::from_static(b"\x01");
+    let response = connection.call(&SaslAuthenticateRequest { auth_bytes, ..Default::default() });
+    let said = response.ok().and_then(|response| response.error_message).unwrap_or_default();
+    let cause = said.split_once(": ").map(|(_, cause)| cause).filter(|why| is_about_token(why));
+    let (address, cause) = (connection.address(), cause.unwrap_or("invalid token"));
+    bail!(AuthenticationFailed(format!("authentication failed at {address}: {cause}")))
 }
 
 /// Exchanges one SASL token.

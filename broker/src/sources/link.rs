@@ -17,6 +17,8 @@ const UPDATE: &str = "`sordini mirror update --source-config`";
 /// See the module.
 #[derive(Default)]
 pub(super) struct Link {
+    /// See [`super::token_endpoints`].
+    token_endpoints: String,
     credentials: Option<Hidden>,
     security: Security,
     connection: Option<RawConnection>,
@@ -25,6 +27,10 @@ pub(super) struct Link {
 }
 
 impl Link {
+    pub fn new(token_endpoints: String) -> Link {
+        Link { token_endpoints, ..Link::default() }
+    }
+
     pub fn is_connected(&self) -> bool {
         self.connection.is_some()
     }
@@ -58,7 +64,11 @@ impl Link {
     fn connect(&mut self, call: &SourceCall, wait: Duration) -> Result<&mut RawConnection> {
         if call.credentials != self.credentials {
             self.connection = None;
-            let read = |bytes: &Hidden| SourceProperties::decode(&bytes.0)?.security();
+            let read = |bytes: &Hidden| {
+                let properties = SourceProperties::decode(&bytes.0)?;
+                properties.check_token_endpoint(&self.token_endpoints)?;
+                properties.security()
+            };
             let security = call.credentials.as_ref().map(read).transpose().with_context(|| {
                 format!("the source's properties are unusable; replace them with {UPDATE}")
             })?;

@@ -50,6 +50,8 @@ pub(super) struct MemoryHost {
     disk: MemoryDisk,
     /// Requests a JWKS refresh when a token names an unknown key.
     pub refetch: Refetch,
+    /// See [`crate::sources::token_endpoints`].
+    pub token_endpoints: String,
     /// Those of its mirrors, which survive a restart.
     credentials: CredentialStore,
 }
@@ -63,6 +65,7 @@ impl MemoryHost {
         MemoryHost {
             disk: MemoryDisk { platter, done, controls, started },
             refetch: Refetch::default(),
+            token_endpoints: String::new(),
             credentials: CredentialStore::Memory(Arc::default()),
         }
     }
@@ -113,7 +116,11 @@ impl Host for MemoryHost {
     type Disk = MemoryDisk;
 
     fn sources(&mut self) -> Option<Box<dyn Sources>> {
-        Some(Box::new(SourceThreads::new(self.credentials.clone(), CONNECTIONS_MAX)))
+        Some(Box::new(SourceThreads::new(
+            self.credentials.clone(),
+            CONNECTIONS_MAX,
+            self.token_endpoints.clone(),
+        )))
     }
 
     fn now(&mut self) -> Now {

@@ -38,6 +38,7 @@ impl Node {
     pub fn run(self, mut listeners: Listeners) -> Result<()> {
         let Node { setup, controls, .. } = &self;
         let mut host = MemoryHost::new(DISK_BYTES + self.image.bytes(), controls.clone());
+        host.token_endpoints = crate::sources::token_endpoints(&setup.config);
         if controls.id == 1 {
             host.load(&self.image);
         }

@@ -1,9 +1,9 @@
 //! TLS for ureq with our own rustls configuration, which ureq's connector cannot take. So a
 //! provider's certificate is trusted by the same rules as a broker's.
 
+use crate::tls::CertificateProblem;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
-use sordini_client::tls::CertificateProblem;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 use ureq::Error;
