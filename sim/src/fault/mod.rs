@@ -23,6 +23,7 @@ mod disk_old;
 mod disk_slow;
 mod disk_stuck;
 mod disk_swapped;
+mod disk_unmounted;
 mod eio;
 mod flapping;
 mod foreign_files;
@@ -56,6 +57,7 @@ mod store_loses;
 mod store_narrow;
 mod store_rollback;
 mod store_wrong;
+mod sync_hangs;
 mod sync_lies;
 pub mod target;
 mod timers;
@@ -187,6 +189,7 @@ pub const FAULTS: &[Row] = &[
     clock_step::ROW,
     conn_reset::ROW,
     crash_at::ROW,
+    crash_storm::LOOP,
     crash_storm::ROW,
     depose::ROW,
     disk_full::ROW,
@@ -195,6 +198,7 @@ pub const FAULTS: &[Row] = &[
     disk_slow::ROW,
     disk_stuck::ROW,
     disk_swapped::ROW,
+    disk_unmounted::ROW,
     eio::ROW,
     flapping::ROW,
     foreign_files::ROW,
@@ -228,6 +232,7 @@ pub const FAULTS: &[Row] = &[
     store_narrow::ROW,
     store_rollback::ROW,
     store_wrong::ROW,
+    sync_hangs::ROW,
     sync_lies::ROW,
     timers::ROW,
     torn_tail::ROW,

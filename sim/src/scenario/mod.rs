@@ -38,6 +38,7 @@ mod file_system;
 mod focus;
 mod incidents;
 mod mirroring;
+mod misleading;
 mod pairs;
 mod params;
 mod queues;

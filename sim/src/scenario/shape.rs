@@ -54,8 +54,13 @@ impl Shape {
         self.nodes > 1
     }
 
-    /// Whether a load or fault may be drawn.
+    /// Whether a load or fault may be drawn with the others.
     pub fn allows(&self, name: &str) -> bool {
+        self.admits(name) && !super::misleading::DRAWN_HERE.contains(&name)
+    }
+
+    /// Whether a run of this shape may have it at all.
+    pub fn admits(&self, name: &str) -> bool {
         let applies = |runs| match runs {
             Runs::All => true,
             Runs::SingleNodes => !self.is_cluster(),
@@ -121,6 +126,7 @@ pub(super) const DESTRUCTIVE: &[&str] = &[
     "disk_lost",
     "bit_rot",
     "disk_old",
+    "disk_unmounted",
     "latent_error",
     "lost_write",
     "misdirected_read",
@@ -143,6 +149,7 @@ pub const EXCLUSIONS: &[Exclusion] = &[
             "disk_lost",
             "disk_old",
             "disk_swapped",
+"disk_unmounted",
             "few_elections",
             "metadata_true",
             "new_topics",

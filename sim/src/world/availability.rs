@@ -85,8 +85,9 @@ impl World {
         self.aimed.clear();
         for n in 0..self.strikes.len() {
             let strike = &mut self.strikes[n];
-            // That fault does its harm when it ends.
-            let is_harmless = self.scenario.faults[strike.spec].name() != "disk_old";
+            // These faults lose a disk when they end.
+            let name = self.scenario.faults[strike.spec].name();
+let is_harmless = !matches!(name, "disk_old" | "disk_unmounted");
             strike.hit.take_if(|hit| !healthy.contains(&hit.node) || !is_harmless);
             self.mend(n as u32);
         }

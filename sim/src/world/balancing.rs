@@ -253,7 +253,7 @@ impl World {
         let running = self.nodes.iter().filter(|node| remains(NodeId(node.id as i32)));
         let replicas = running.flat_map(|node| node.shard.node().partitions().values());
         let mut sets = replicas.map(|replica| &replica.replicated.replica.hard().configuration);
-        metadata.members().is_quorum(|id| remains(id.node))
+!self.has_unmounted_volume() && metadata.members().is_quorum(|id| remains(id.node))
             && metadata.topics().flat_map(|topic| &topic.partitions).all(keeps)
             && sets.all(|set| set.voters.is_empty() || set.is_quorum(|id| remains(id.node)))
     }

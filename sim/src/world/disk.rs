@@ -6,7 +6,7 @@ use super::{World, WorldEvent};
 use crate::heap::{MS, Nanos};
 use crate::platter::{Damaged, classify};
 use sordini_core::seam::{Done, Event};
-use sordini_log::disk::Lane;
+use sordini_log::disk::{DiskOp, Lane, OpKind};
 
 /// Overlapping strikes of a slow disk add up. One that is slower than this is stuck, which is another fault: what it has begun would
 /// last for minutes after it is ordinary again.
@@ -44,7 +44,9 @@ impl World {
             ready => node.disk.index(ready),
         };
         let next = node.platter.peek_in(lane, choice).map(|op| classify(&op.kind));
-        if node.stuck[lane as usize] > 0
+let is_sync = |op: &DiskOp| trace::makes_durable(op) || matches!(op.kind, OpKind::SyncDir { .. });
+if node.stuck[lane as usize] > 0
+|| node.syncs_stuck > 0 && node.platter.peek_in(lane, choice).is_some_and(is_sync)
             || next.is_some_and(|(role, _)| node.stuck_roles.contains(&role))
         {
             node.held[lane as usize] += 1;

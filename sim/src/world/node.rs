@@ -78,6 +78,8 @@ pub struct Node {
     pub(super) slow_until: Nanos,
     /// How many faults hold each lane.
     pub stuck: [u32; 3],
+    /// How many faults hold its syncs.
+    pub syncs_stuck: u32,
     /// How many faults keep workers from completing jobs.
     pub workers_stuck: u32,
     /// Files of these roles hold what is asked of them, and with it all that must wait behind it.
@@ -177,7 +179,8 @@ impl Node {
             disk_factor: 1,
             slow_until: 0,
             stuck: [0; 3],
-            workers_stuck: 0,
+            syncs_stuck: 0,
+workers_stuck: 0,
             stuck_roles: Vec::new(),
             timers_late: 0,
             timers_early: 0,
@@ -235,7 +238,7 @@ impl Node {
     pub(super) fn is_well(&self, since: Nanos, now: Nanos) -> bool {
         let disk_is_well = self.disk_factor == 1
             && self.slow_until <= now
-            && self.stuck == [0; 3]
+            && self.stuck == [0; 3] && self.syncs_stuck == 0
             && self.stuck_roles.is_empty()
             && self.platter.faults.is_empty()
             && self.platter.counts.full == self.full_at_boot;

@@ -1,4 +1,4 @@
-//! Nodes that start on the wrong disk: an old copy of their own, or that of another node.
+//! Nodes that start on the wrong disk: an old copy of their own, an empty one, or another node's.
 
 use super::death::Remedy;
 use super::node::shard;
@@ -20,6 +20,8 @@ pub struct OldDisks {
     copies: BTreeMap<u32, (Platter, u64)>,
     /// What running processes knew of the directory that was restored last.
     witnesses: Vec<Witness>,
+    /// The volume that is not mounted, and its node.
+    unmounted: Option<(u32, Platter)>,
     /// What went wrong in a strike; reported after the next turn.
     violation: Option<String>,
 }
@@ -60,6 +62,39 @@ impl World {
         self.bitten(id);
         self.replicas.lose_disk(id);
         self.boot(id);
+    }
+
+    /// The node restarts without its volume, if all disks are intact. Returns whether it did.
+    pub(crate) fn unmount(&mut self, id: u32) -> bool {
+        let node = &self.nodes[id as usize];
+        let is_intact = node.platter.is_sound() && !node.platter.may_lie() && !node.ruined;
+        let may_strike = self.scenario.cluster && is_intact && self.may_damage(id);
+        if !may_strike || !self.down(id, Death::Kill) {
+            return false;
+        }
+        self.old_disks.unmounted = Some((id, self.nodes[id as usize].platter.clone()));
+        self.lose_disk(id);
+        self.boot(id);
+        true
+    }
+
+    /// It restarts with that volume.
+    pub(crate) fn mount(&mut self, id: u32, strike: u32) {
+        let Some((_, volume)) = self.old_disks.unmounted.take_if(|(of, _)| *of == id) else {
+            return;
+        };
+        self.down(id, Death::Kill);
+        self.lose_disk(id);
+        let node = &mut self.nodes[id as usize];
+        node.platter.restore(volume, strike);
+        (node.founded, node.knows_the_time) = (true, true);
+        self.bitten(id);
+        self.boot(id);
+    }
+
+    /// Whether a node runs on a directory that it is going to lose.
+    pub(super) fn has_unmounted_volume(&self) -> bool {
+        self.old_disks.unmounted.is_some()
     }
 
     /// After a turn: a stale copy may get as far as its admission only if no peer that responded

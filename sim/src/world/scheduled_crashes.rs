@@ -126,7 +126,7 @@ impl World {
         let end = if storm.chance.odds(storm.power_of_16, 16) { End::Power } else { End::Kill };
         let rest = storm.chance.within(storm.rest.clone());
         let (row, chance) = (storm.row, Chance::new(storm.chance.bits(), 4));
-        self.end(id, (row, "crash_storm"), end, rest, chance);
+        self.end(id, (row, crate::fault::FAULTS[row].name), end, rest, chance);
     }
 
     /// Whether a trap ends the process at this operation, which is next.
