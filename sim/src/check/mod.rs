@@ -136,6 +136,7 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     ("mirror_groups", "a group that moves to a copy neither skips nor repeats a record"),
     ("mirror_live", "a copy catches up or shows its true failure; a cut-over ends or is undone"),
     ("heals", "a lost node's replicas are replaced in time, whoever is the controller"),
+    ("repair_explained", "a missing replica or a full disk is repaired, or has a working remedy"),
     ("votes_placed", "metadata votes end on live nodes, and spread over racks"),
     ("leaders_leave", "slow, flapping and demoted nodes hand over their leaderships"),
     ("balance_settles", "under constant load, moves end and no layout recurs"),

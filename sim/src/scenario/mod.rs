@@ -99,6 +99,8 @@ pub struct Scenario {
     pub replicas: u32,
     /// Their racks and disk sizes.
     pub machines: Machines,
+    /// Whether its load is steady enough to predict what the balancer does.
+    pub is_steady: bool,
     /// How many seeds a plain `sim run` takes.
     pub seeds: u64,
     /// The one seed that it is about, where it is about one.
@@ -312,6 +314,7 @@ impl Scenario {
             founders,
             replicas,
             machines: Machines::read(root, nodes)?,
+is_steady: root.flag("steady")?.unwrap_or(true),
             seeds: root.number("seeds", 1..1 << 32)?.unwrap_or(20),
             seed: root.number("seed", 0..u64::MAX)?,
             span,

@@ -2,7 +2,8 @@
 //!
 //! They run in clusters that set `balance.interval.ms`, since the default timers outlast any run.
 //! Each decision that reaches the metadata log is judged at once. After the span, the load stays
-//! constant and lasting faults stay, until the cluster has settled and meets its goals.
+//! constant and lasting faults stay, until the cluster has settled and meets its goals. With
+//! `steady = false`, only the rules apply that hold under any load: `stalls`, and the rack spread.
 //!
 //! Sizes, rates and the condition of nodes come from the world, never from the load reports. Since
 //! reports lag, every bound has a margin, and a fault that could go unnoticed demands nothing.
@@ -15,12 +16,14 @@
 //! | `decisions` | `balance_calm` and `balance_harmless` |
 //! | `goals` | `heals`, `leaders_leave`, `votes_placed` and `balance_reaches` |
 //! | `explained` | `explain_true` |
+//! | `stalls` | `repair_explained` |
 
 mod decisions;
 mod explained;
 mod goals;
 mod layout;
 mod settings;
+mod stalls;
 mod timeline;
 
 use super::World;
@@ -32,7 +35,7 @@ use crate::heap::{MS, Nanos, SECOND};
 use crate::load::operator::{Setting, alteration};
 use settings::{MODE, Settings};
 use sordini_btree::BTreeSet;
-use sordini_core::base::balance::Goal;
+use sordini_core::base::balance::{Blocked, Goal};
 use sordini_core::metadata::{FeatureLevel, Metadata, NodeId, Resource};
 use sordini_wire::message::incremental_alter_configs::IncrementalAlterConfigsResponse;
 use timeline::{State, Timeline};
@@ -55,6 +58,8 @@ const REACTION: Nanos = 700 * MS;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Balancing {
     is_over: bool,
+    /// The steady phase has ended.
+    has_settled: bool,
     timeline: Timeline,
     decisions: decisions::Decisions,
     explained: explained::Explained,
@@ -64,6 +69,10 @@ impl World {
     fn checks_balance(&self) -> bool {
         self.scenario.cluster && self.scenario.broker.given.contains_key(settings::INTERVAL)
     }
+
+    fn predicts_balance(&self) -> bool {
+self.scenario.is_steady && !self.balancing.has_settled
+}
 
     fn informed_metadata(&self) -> Option<&Metadata> {
         let all = self.nodes.iter().filter(|node| node.up).map(|node| node.shard.node().metadata());
@@ -81,7 +90,7 @@ impl World {
             return Ok(());
         }
         self.judge_decisions(id)?;
-        if self.sample_timeline() {
+        if self.sample_timeline() && self.predicts_balance() {
             self.judge_replacement()?;
             self.judge_explanation()?;
         }
@@ -92,19 +101,27 @@ impl World {
     pub fn await_balance(&mut self) -> Result<(), Failure> {
         let is_judged = self.checks_balance() && !self.balancing.is_over;
         self.ledger.balance.is_steady = is_judged;
-        let settled = if is_judged { self.settle_balance() } else { Ok(()) };
+let settled = if is_judged { self.judge_balance() } else { Ok(()) };
         self.balancing = Balancing { is_over: true, ..Balancing::default() };
         settled
     }
 
-    fn settle_balance(&mut self) -> Result<(), Failure> {
+    fn judge_balance(&mut self) -> Result<(), Failure> {
         let timers = Settings::read(&self.scenario, &Metadata::default());
         let patience = 2 * (NOTICE + timers.timeout) + 4 * (timers.window + timers.cooldown);
-        let (mut began, patience) = (self.now, patience + 10 * SECOND);
-        if patience > 2 * PATIENCE || self.has_unjudged_fault(began + patience) {
+        let patience = patience + 10 * SECOND;
+        if patience > 2 * PATIENCE {
             self.looks.entry(SETTLES).or_default().excuses(true);
             return Ok(());
         }
+        if self.predicts_balance() && !self.has_unjudged_fault(self.now + patience) {
+            self.settle_balance(patience)?;
+        }
+        self.check_repairs(patience)
+    }
+
+    fn settle_balance(&mut self, patience: Nanos) -> Result<(), Failure> {
+        let mut began = self.now;
         self.aimed.clear();
         let (mut met_since, mut layouts) = (self.now, Layouts::default());
         loop {
@@ -142,7 +159,9 @@ impl World {
                 return Ok(());
             }
             if self.now > began + patience && (!is_quiet || unmet.is_some()) {
-                if self.enlarge_exhausted_disks() {
+// The operator adds space only if the controller asks for it, or cannot act.
+let is_asked = self.controller_plan().is_none_or(|plan| !plan.is_executed || plan.blocked.iter().any(Blocked::needs_operator));
+if is_asked && self.enlarge_exhausted_disks() {
                     began = self.now;
                     continue;
                 }
@@ -179,7 +198,7 @@ impl World {
         })
     }
 
-    /// Whether a fault lasts of which these checks cannot say what the cluster owes.
+    /// Whether a fault lasts of which the steady phase cannot say what the cluster owes.
     fn has_unjudged_fault(&self, end: Nanos) -> bool {
         const JUDGED: &[&str] = &[
             "disk_slow",

@@ -127,6 +127,16 @@ impl World {
         let Some(layout) = self.layout_in(metadata) else { return Ok(()) };
         let case = Case { world: self, timeline: &self.balancing.timeline, before, layout };
         let after = case.follow(metadata);
+if !self.predicts_balance() {
+    for one in &after.moves[before.moves.len()..] {
+        if let Some(goal) = one.reason.goal().filter(|goal| *goal != Goal::Replication) {
+            let fails = |why: String| Failure::new(HARMLESS, format!("{one}, but {why}"));
+            case.racks(one, goal).map_err(fails)?;
+        }
+    }
+    self.balancing.decisions = after;
+    return Ok(());
+}
         for id in after.lost.difference(&before.lost) {
             case.brakes(*id, "lost").map_err(|what| Failure::new(CALM, what))?;
         }

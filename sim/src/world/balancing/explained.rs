@@ -5,8 +5,7 @@ use super::{EXPLAINED, REACTION};
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::world::World;
-use sordini_core::base::balance::{Plan, WhatIf};
-use sordini_core::seam::Now;
+use sordini_core::base::balance::Plan;
 
 const PERIOD: Nanos = 250 * MS;
 /// Percentage points by which a disk may differ from the samples around its report.
@@ -53,9 +52,7 @@ impl World {
         let node = &self.nodes[sample.controller?.0 as usize];
         let members = node.shard.node().metadata().members();
         let can_commit = members.is_quorum(|id| timeline.state(id.node.0 as u32) == State::Well);
-        let (mono, wall) = (node.clock.mono(self.now), node.clock.wall(self.now));
-        let now = Now { mono, wall, disk_free: node.platter.free() };
-        node.shard.node().explain_balance(now, &WhatIf::default()).filter(|_| can_commit)
+self.controller_plan().filter(|_| can_commit)
     }
 
     fn compare_disks(&self, plan: &Plan) -> Result<(), Failure> {

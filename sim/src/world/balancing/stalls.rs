@@ -1,0 +1,219 @@
+//! `repair_explained`: whatever stays broken is named by a blocked goal, and its remedy works.
+//!
+//! This does not predict what the controller can do. In a fork, the lasting faults of nodes stay.
+//! Each partition that lacks a replica, and each disk above its limit, must be repaired or named.
+//! An operator then applies the remedy, after which that obstacle explains nothing.
+
+use super::settings::Settings;
+use crate::failure::Failure;
+use crate::heap::{MS, Nanos, SECOND};
+use crate::world::{Actor, Kind, Node, World};
+use sordini_core::base::balance::{Blocked, Goal, Obstacle, Plan, WhatIf};
+use sordini_core::metadata::{FeatureLevel, Metadata, NodeId};
+use sordini_core::seam::Now;
+use sordini_log::disk::Lane;
+use sordini_log::{LogId, Room};
+
+const CHECK: &str = "repair_explained";
+const PERIOD: Nanos = 200 * MS;
+/// Everything must be repaired or named for so long, which outlasts a process in a crash loop.
+const STABLE: Nanos = SECOND;
+/// Percentage points by which a disk may differ from its last report.
+const DISK_SLACK: u64 = 3;
+/// Only other files can fill so large a disk in a run, and then the limit does not apply.
+const LARGE_DISK: u64 = 10 << 30;
+
+/// What an operator does about an obstacle, in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Remedy {
+    AddSpace,
+    RepairNodes,
+    /// Giving up records, or a setting, is a decision that this operator does not take.
+    Decide,
+}
+
+impl Remedy {
+    /// None if the obstacle claims to pass by itself.
+    fn of(blocked: &Blocked) -> Option<Remedy> {
+        use Obstacle::*;
+        match blocked.obstacle {
+            NoSpace => Some(Remedy::AddSpace),
+            NoNode | NoLeader | SharedCause | RackDown | Stalled | Lagging => {
+                Some(Remedy::RepairNodes)
+            }
+            _ => blocked.needs_operator().then_some(Remedy::Decide),
+        }
+    }
+}
+
+/// Something that needs a repair.
+struct Defect {
+    what: String,
+    goal: Goal,
+    /// The nodes by which a blocked goal can name it.
+    nodes: Vec<NodeId>,
+    /// A replica that is down or hangs does not merely lag.
+    is_dead: bool,
+}
+
+impl Defect {
+    fn is_named_by(&self, blocked: &Blocked) -> bool {
+        blocked.goal <= self.goal
+            && blocked.node.is_none_or(|node| self.nodes.contains(&NodeId(node)))
+            && (!self.is_dead || blocked.obstacle != Obstacle::Lagging)
+    }
+}
+
+impl World {
+    /// Runs the check on a fork.
+    pub(super) fn check_repairs(&mut self, patience: Nanos) -> Result<(), Failure> {
+        self.in_fork(|fork| {
+            fork.keep_lasting_faults(patience);
+            let mut applied = Vec::new();
+            while let Some(remedy) = fork.await_repairs(patience, &applied)? {
+                fork.tell_as(Kind::Note, Actor::World, || format!("the operator: {remedy:?}"));
+                match remedy {
+                    Remedy::AddSpace => {
+                        fork.nodes.iter_mut().for_each(|node| node.platter.capacity += 1 << 50);
+                    }
+                    Remedy::RepairNodes => fork.heal(),
+                    Remedy::Decide => break,
+                }
+                applied.push(remedy);
+            }
+            Ok(())
+        })
+    }
+
+    fn keep_lasting_faults(&mut self, patience: Nanos) {
+        self.tell_as(Kind::Note, Actor::World, || "only the lasting faults of nodes stay".into());
+        self.watch_advances(false);
+        self.aimed.clear();
+        self.ledger.fleet.operator = Some(u32::MAX); // its restarts would be further faults
+        (self.balancing.has_settled, self.stormy) = (true, false);
+        self.lively = self.scenario.is_steady;
+        for n in 0..self.strikes.len() {
+            let strike = &self.strikes[n];
+            let is_link = self.scenario.faults[strike.spec].name() == "peer_link";
+            if is_link || strike.at.saturating_add(strike.lasts) < self.now + patience {
+                self.mend(n as u32);
+            }
+        }
+        self.stormy = true;
+    }
+
+    /// Waits until every defect is gone or named, and returns the first remedy that is needed.
+    fn await_repairs(
+        &mut self,
+        patience: Nanos,
+        applied: &[Remedy],
+    ) -> Result<Option<Remedy>, Failure> {
+        let (began, mut stable_since) = (self.now, self.now);
+        while self.owes_repairs() {
+            self.pause(PERIOD)?;
+            let is_late = self.now > began + patience;
+            match self.next_remedy(applied) {
+                Some(Ok(remedy)) if self.now >= stable_since + STABLE => {
+                    self.looks.entry(CHECK).or_default().judge();
+                    return Ok(remedy);
+                }
+                Some(Ok(_)) => {}
+                Some(Err(what)) if is_late => {
+                    let (from, to) = (began / MS, self.now / MS);
+                    let what = format!("from {from} to {to} ms, with remedies {applied:?}: {what}");
+                    return Err(Failure::new(CHECK, what));
+                }
+                // A missing controller is a matter for the availability check.
+                None if is_late => break,
+                _ => stable_since = self.now,
+            }
+        }
+        self.looks.entry(CHECK).or_default().excuses(true);
+        Ok(None)
+    }
+
+    /// Whether the cluster is set to repair itself, and a quorum of its voters can work.
+    fn owes_repairs(&self) -> bool {
+        self.informed_metadata().is_some_and(|metadata| {
+            metadata.feature_level() == FeatureLevel::LATEST
+                && Settings::read(&self.scenario, metadata).pursues(Goal::DiskSpace)
+                && metadata.members().is_quorum(|id| self.can_work(&self.nodes[id.node.0 as usize]))
+        })
+    }
+
+    fn can_work(&self, node: &Node) -> bool {
+        let own = self.strikes.iter().filter(|s| s.hit.as_ref().is_some_and(|h| h.node == node.id));
+        let mut faults = own.map(|strike| self.scenario.faults[strike.spec].name());
+        let has_room = || match node.listening {
+            true => node.shard.node().room() != Room::ReadOnly,
+            false => node.platter.free() >= 1 << 30,
+        };
+        !self.ledger.fleet.parked.contains(&node.id)
+            && faults.all(|name| name.starts_with("store_") || name == "disk_full" && has_room())
+    }
+
+    /// What `sordini cluster explain` would show.
+    pub(super) fn controller_plan(&self) -> Option<Plan> {
+        let node = self.leader(LogId::METADATA)?;
+        let (mono, wall) = (node.clock.mono(self.now), node.clock.wall(self.now));
+        let now = Now { mono, wall, disk_free: node.platter.free() };
+        node.shard.node().explain_balance(now, &WhatIf::default())
+    }
+
+    /// The first remedy that the controller asks for, or a defect for which it names none.
+    fn next_remedy(&self, applied: &[Remedy]) -> Option<Result<Option<Remedy>, String>> {
+        let metadata = self.leader(LogId::METADATA)?.shard.node().metadata();
+        let (Plan { blocked, running, .. }, mut remedies) = (self.controller_plan()?, Vec::new());
+        for defect in self.short_partitions(metadata).into_iter().chain(self.full_disks(metadata)) {
+            let named = blocked.iter().filter(|one| defect.is_named_by(one)).filter_map(Remedy::of);
+            let Some(remedy) = named.filter(|remedy| !applied.contains(remedy)).min() else {
+                let what = defect.what;
+                return Some(Err(format!("{what}; blocked: {blocked:?}; running: {running:?}")));
+            };
+            remedies.push(remedy);
+        }
+        Some(Ok(remedies.into_iter().min()))
+    }
+
+    fn short_partitions(&self, metadata: &Metadata) -> Vec<Defect> {
+        let is_dead = |id: &&NodeId| {
+            let node = &self.nodes[id.0 as usize];
+            !node.up || node.held[Lane::Journal as usize] > 0
+        };
+        let mut defects = Vec::new();
+        for partition in metadata.topics().flat_map(|topic| &topic.partitions) {
+            let (log, replicas) = (partition.log, &partition.replicas);
+            let in_sync = self.leader(log).map(|leader| leader.shard.node().isr_len(log));
+            let dead = replicas.iter().find(is_dead);
+            let lack = match (dead, in_sync) {
+                (Some(node), _) => format!("a replica on node {}, which is down or hangs", node.0),
+                (None, Some(count)) if count < replicas.len() => format!("an ISR of {count}"),
+                _ => continue,
+            };
+            defects.push(Defect {
+                what: format!("{} has {lack}", self.partition_name(log)),
+                goal: Goal::Replication,
+                nodes: replicas.iter().chain(partition.target.iter()).copied().collect(),
+                is_dead: dead.is_some(),
+            });
+        }
+        defects
+    }
+
+    fn full_disks(&self, metadata: &Metadata) -> Vec<Defect> {
+        let limit = Settings::read(&self.scenario, metadata).disk_percent + DISK_SLACK;
+        let defect = |node: &Node| {
+            let id = NodeId(node.id as i32);
+            let disk = self.scenario.disk_bytes_of(node.id).filter(|bytes| *bytes < LARGE_DISK)?;
+            let percent = disk.saturating_sub(node.platter.free()) * 100 / disk;
+            let mut partitions = metadata.topics().flat_map(|topic| &topic.partitions);
+            (percent > limit && partitions.any(|one| one.replicas.contains(&id))).then(|| Defect {
+                what: format!("node {} is {percent} % full", node.id),
+                goal: Goal::DiskSpace,
+                nodes: vec![id],
+                is_dead: false,
+            })
+        };
+        self.members().filter(|node| node.listening).filter_map(defect).collect()
+    }
+}
