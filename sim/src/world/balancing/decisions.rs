@@ -261,7 +261,8 @@ impl Case<'_> {
         if settings.is_forced || !timeline.had_one_controller(now, REACTION) {
             return Ok(());
         }
-        let counted = || self.layout.nodes.values().filter(|n| !self.before.lost.contains(&n.id));
+        let is_handled = |id: u32| self.before.lost.contains(&id) || self.before.draining.contains(&id);
+let counted = || self.layout.nodes.values().filter(|node| !is_handled(node.id));
         let is_down = |id: u32| timeline.was(id, State::Down, now, NOTICE - REACTION);
         let is_slow = |id: u32| {
             let mut busy = self.layout.partitions.iter().filter(|partition| partition.rate > 0);
@@ -338,7 +339,8 @@ impl Case<'_> {
         let (timeline, settings) = (self.timeline, &self.layout.settings);
         if goal == Goal::Replication && !settings.is_forced {
             let grace = match one.reason {
-                Reason::LostNode => 2 * SECOND,
+                // Only a cool-down in the ISR clears the time that it has been out.
+Reason::LostNode => settings.cooldown.max(2 * SECOND) + SECOND,
                 _ => 64 * settings.cooldown,
             };
             let longest = one.removed().map(|id| timeline.troubled_for(id, one.at, grace)).max();

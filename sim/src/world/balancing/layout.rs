@@ -25,6 +25,8 @@ pub(super) struct Machine {
     pub is_closed: bool,
     /// The controller has given it up, and so it no longer counts for the brakes.
     pub is_lost: bool,
+    /// The same for a node that is slow or failing.
+    pub is_draining: bool,
     /// It has a mark as slow, flapping or failing, and whether the time of that mark is over.
     pub mark: Option<bool>,
 }
@@ -111,7 +113,7 @@ impl Layout {
 
     /// Whether a brake may keep the controller from acting on a node.
     pub fn may_spare(&self, node: &Machine) -> bool {
-        let counted = || self.nodes.values().filter(|other| !other.is_lost);
+        let counted = || self.nodes.values().filter(|other| !other.is_lost && !other.is_draining);
         let is_affected = |other: &&Machine| other.state != State::Well || other.mark.is_some();
         let rack = || counted().filter(|other| node.rack.is_some() && other.rack == node.rack);
         let is_rack_down = rack().count() >= 2 && rack().all(|other| other.state != State::Well);
@@ -144,6 +146,7 @@ impl World {
                 is_demoted: configs.get("broker.demoted").is_some_and(|value| value == "true"),
                 is_closed: crate::world::resizing::is_closed(metadata, *node),
                 is_lost: marks.is_some_and(|marks| marks.is_lost),
+is_draining: marks.is_some_and(|marks| marks.is_draining),
                 mark: troubled.map(|marks| marks.until_ms < self.wall_ms()),
             };
             (id, machine)
