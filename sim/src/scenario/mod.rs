@@ -41,6 +41,7 @@ mod mirroring;
 mod misleading;
 mod pairs;
 mod params;
+mod placement;
 mod queues;
 mod reach;
 mod recycling;

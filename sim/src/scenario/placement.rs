@@ -1,0 +1,57 @@
+//! Racks, disk sizes and short timers for self-repair, as independent dimensions of ordinary runs.
+//!
+//! Each has its own RNG stream, so it changes no other draw of a seed.
+
+use super::draft::{Draft, Keys, keys, set};
+use super::shape::Shape;
+use crate::chance::{Chance, Entity, Purpose};
+
+const GIB: u64 = 1 << 30;
+
+/// What a dimension adds to a scenario.
+type Dimension = fn(&mut Chance, &mut Draft, &Shape);
+
+const DIMENSIONS: [Dimension; 3] = [racks, disks, balancing];
+
+pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
+    // Replicas can move only if there is a spare node.
+    let of_eight = if shape.nodes > 3 { 5 } else { 1 };
+    for (stream, add) in (u32::MAX - 13..).zip(DIMENSIONS) {
+        let chance = &mut Chance::of(seed, Entity::Fault(stream), Purpose::Scenario);
+        if shape.is_cluster() && chance.odds(of_eight, 8) {
+            add(chance, draft, shape);
+        }
+    }
+}
+
+fn racks(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+    set!(draft.head, racks = shape.nodes.min(*chance.pick(&[2, 3, 3, 3])));
+}
+
+/// Other files take some disks beyond their limit. What is left suffices for any workload.
+fn disks(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+    // From 10 GiB on, the controller ignores a disk that its logs have not filled.
+    let sizes: Vec<u64> = (0..shape.nodes).map(|_| (8 + chance.below(2)) * GIB).collect();
+    set!(draft.head, disk_bytes = sizes);
+    if chance.odds(3, 4) {
+        let (times, own) = (1 + chance.below(2), keys!(left = GIB + GIB / 4));
+        draft.fault("disk_full", times, (shape.span_s * 500, shape.span_s), "100s..101s", own);
+    }
+}
+
+fn balancing(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+    // These operators replace dead nodes by hand, and check the result.
+    let has_incident = draft.faults.iter().any(|fault| fault.text("mend") == Some("never"));
+    if !shape.is_small || has_incident || draft.has(&["unclean"]) {
+        return;
+    }
+    set!(draft.head, steady = false);
+    set!(
+        draft.broker,
+        "balance.mode" = "repair",
+        "balance.interval.ms" = 200,
+        "balance.node.timeout.ms" = chance.pick(&[1000, 2000]),
+        "balance.cooldown.ms" = 1000,
+        "balance.window.ms" = 3000
+    );
+}
