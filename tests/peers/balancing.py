@@ -1,15 +1,22 @@
 #!/usr/bin/env python3
 """Five secured nodes look after themselves, with short timers and no operator.
 
-Under `sordini watch --check all`, skewed traffic must even out, a rolling restart must copy
-nothing, a node that is paused most of the time must lose its leaderships, and the cluster must
-survive the loss of two nodes, one after the other. Results are read from the partitions' leaders
-and replicas, and not from the balancer's reports. It needs openssl, and takes a few minutes.
+Each trial has a cluster of its own, under `sordini watch --check all`:
+
+load      Skewed traffic evens out, a rolling restart copies nothing, a node that is paused most of
+          the time loses its leaderships, and two nodes are lost, one after the other.
+failures  With tiering on SeaweedFS, a node with a wrong secret leads no tiered partition, and a
+          hung disk and a crash loop are replaced. The offloaded records stay readable.
+
+Results are read from the partitions' leaders and replicas, and not from the balancer's reports. It
+needs openssl, curl, cc and a dynamically linked program, and takes a few minutes for each trial.
 """
 
 import argparse
 import contextlib
 import json
+import os
+import re
 import shutil
 import signal
 import subprocess
@@ -22,7 +29,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-from launcher import Processes, reserve_address
+from launcher import Processes, reserve, reserve_address
 from soak.security import secured
 
 NODES = (1, 2, 3, 4, 5)
@@ -32,7 +39,6 @@ TOPIC, PARTITIONS = "skewed", 40
 HEAT, UNIT = 3, 20_000
 COOLDOWN = 6
 SETTINGS = [
-    "balance.mode=full",
     "balance.interval.ms=500",
     "balance.node.timeout.ms=15000",
     f"balance.cooldown.ms={COOLDOWN * 1000}",
@@ -45,6 +51,15 @@ SETTINGS = [
     "transaction.state.log.num.partitions=3",
     "journal.bytes=33554432",
 ]
+HERE = Path(__file__).resolve().parent
+TIERING = [
+    "balance.mode=repair",
+    "remote.log.storage.system.enable=true",
+    "remote.log.storage.url=s3://bucket/balancing",
+    "remote.log.manager.task.interval.ms=1000",
+    "log.retention.check.interval.ms=1000",
+]
+HISTORY = [f"{number:05}" * 200 for number in range(2000)]
 # Seconds for any one condition.
 PATIENCE = 240
 
@@ -58,12 +73,18 @@ class Cluster:
         self.running = Processes(directory)
         # A node that commands should not bootstrap from.
         self.avoided: int | None = None
+        self.settings = SETTINGS + self.security.broker
+        self.variables = {k: v for k, v in os.environ.items() if not k.startswith("AWS_")}
 
-    def start(self, node: int) -> None:
+    def start(self, node: int, **variables: str) -> None:
         command = [self.program, "serve", "--node", str(node), "--peers", self.peers]
         command += ["--listen", self.listen[node], "--data", str(self.directory / str(node))]
-        command += [f"--set={setting}" for setting in SETTINGS + self.security.broker]
-        self.running.launch(node, command)
+        command += [f"--set={setting}" for setting in self.settings]
+        variables["HANG_FILE"] = str(self.hang_file(node))
+        self.running.launch(node, command, self.variables | variables)
+
+    def hang_file(self, node: int) -> Path:
+        return self.directory / f"{node}.hangs"
 
     def command(self, *words: str) -> list[str]:
         brokers = ",".join(self.listen[node] for node in self.running if node != self.avoided)
@@ -221,11 +242,103 @@ def lose_the_controller(cluster: Cluster) -> None:
     cluster.until("all is replicated, with a controller", is_replaced, lasting=2)
 
 
-def trial(cluster: Cluster) -> None:
+@contextlib.contextmanager
+def object_store(directory: Path) -> Iterator[dict[str, str]]:
+    """Runs SeaweedFS, and yields the variables for its clients."""
+    command = [str(HERE.parent / "clients/seaweedfs.sh"), "run", str(directory)]
+    command += [str(reserve()) for _ in range(8)]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
+        try:
+            line = server.stdout.readline() if server.stdout else ""
+            variables = dict(re.findall(r"(AWS_\w+)=(\S+)", line))
+            if "AWS_ENDPOINT_URL" not in variables:
+                raise RuntimeError(f"SeaweedFS has not started: see {directory}")
+            yield variables
+        finally:
+            server.kill()
+
+
+def offload_history(cluster: Cluster) -> None:
+    print("a tiered topic", flush=True)
+    records = [{"partition": n % PARTITIONS, "value": value} for n, value in enumerate(HISTORY)]
+    file = cluster.directory / "history.json"
+    file.write_text("".join(json.dumps(record) + "\n" for record in records))
+    cluster.run("produce", TOPIC, "--json", "--keep-partition", "--file", str(file))
+
+    def is_offloaded() -> bool:
+        return not any(cluster.directory.glob(f"[1-5]/{TOPIC}-*/{0:020}.log"))
+
+    cluster.until("its records have left the disks", is_offloaded, lasting=5)
+
+
+def read_history(cluster: Cluster) -> None:
+    found = sorted(cluster.run("consume", TOPIC).splitlines())
+    if found != HISTORY:
+        raise RuntimeError(f"the {len(found)} records that were read are not the history")
+
+
+def withhold_store(cluster: Cluster) -> None:
+    node = cluster.partitions()[0]["replicas"][0]
+    print(f"node {node} restarts with a wrong secret for the store", flush=True)
+    cluster.running.stop(node, timeout=PATIENCE)
+    cluster.start(node, AWS_SECRET_ACCESS_KEY="wrong")
+
+    def follows() -> bool:
+        return all(
+            one["leader"] != node and len(one["in_sync"]) == 3 for one in cluster.partitions()
+        )
+
+    # A preferred leader returns after 10 s.
+    cluster.until("it only follows", follows, lasting=20)
+    read_history(cluster)
+    cluster.running.stop(node, timeout=PATIENCE)
+    cluster.start(node)
+    cluster.until("it leads with the right one", lambda: cluster.partitions()[0]["leader"] == node)
+
+
+def is_relieved(cluster: Cluster, node: int) -> bool:
+    """Whether a node has neither replicas nor a vote, and the topic is fully replicated."""
+    status = cluster.node(node)
+    is_needed = status["replicas"] or status["metadata"] == "voter"
+    return not is_needed and all(len(one["in_sync"]) == 3 for one in cluster.partitions())
+
+
+def hang_disk(cluster: Cluster) -> None:
+    node = cluster.avoided = cluster.ask("cluster")["controller"]
+    print(f"the disk of node {node}, the controller, hangs", flush=True)
+    cluster.hang_file(node).touch()
+    cluster.until("it is replaced", lambda: is_relieved(cluster, node), lasting=2)
+    read_history(cluster)
+    cluster.hang_file(node).unlink()
+    cluster.avoided = None
+
+
+def crash_in_a_loop(cluster: Cluster) -> None:
+    node = cluster.avoided = cluster.partitions()[0]["replicas"][0]
+    print(f"node {node} crashes 2 s after each start", flush=True)
+
+    def crash_and_look() -> bool:
+        cluster.running.kill(node)
+        time.sleep(5)
+        is_done = is_relieved(cluster, node)
+        cluster.start(node)
+        time.sleep(1)
+        return is_done
+
+    cluster.until("it is replaced", crash_and_look)
+    cluster.avoided = None
+    read_history(cluster)
+
+
+@contextlib.contextmanager
+def watched(cluster: Cluster, *topic_options: str) -> Iterator[None]:
+    """Starts the nodes and creates the topic. Afterwards, no record or replica may be missing."""
     for node in NODES:
         cluster.start(node)
     cluster.await_health()
-    cluster.run("topic", "create", TOPIC, f"--partitions={PARTITIONS}", "--replicas=3")
+    cluster.run(
+        "topic", "create", TOPIC, f"--partitions={PARTITIONS}", "--replicas=3", *topic_options
+    )
     command = cluster.command("watch", "--check=all", "--replicas=3", "--rate=10")
     with (
         (cluster.directory / "watch.log").open("w") as log,
@@ -233,13 +346,7 @@ def trial(cluster: Cluster) -> None:
     ):
         try:
             cluster.await_health()
-            weights = [HEAT if one["leader"] == 1 else 1 for one in cluster.partitions()]
-            with traffic(cluster, weights):
-                even_out(cluster, weights)
-                restart_in_turn(cluster)
-            starve(cluster)
-            lose_the_controller(cluster)
-            lose_the_controller(cluster)
+            yield
         finally:
             watch.send_signal(signal.SIGINT)
             verdict = watch.communicate(timeout=PATIENCE)[0]
@@ -251,27 +358,64 @@ def trial(cluster: Cluster) -> None:
         raise RuntimeError(f"a partition lacks replicas: {cluster.partitions()}")
 
 
+def load(cluster: Cluster) -> None:
+    cluster.settings.append("balance.mode=full")
+    with watched(cluster):
+        weights = [HEAT if one["leader"] == 1 else 1 for one in cluster.partitions()]
+        with traffic(cluster, weights):
+            even_out(cluster, weights)
+            restart_in_turn(cluster)
+        starve(cluster)
+        lose_the_controller(cluster)
+        lose_the_controller(cluster)
+
+
+def failures(cluster: Cluster) -> None:
+    library = str(cluster.directory / "hung_disk.so")
+    compiler = ["cc", "-shared", "-fPIC", "-o", library, str(HERE / "hung_disk.c")]
+    subprocess.run(compiler, check=True, capture_output=True, text=True)
+    tiered = "--config=remote.storage.enable=true", "--config=local.retention.ms=1000"
+    with object_store(cluster.directory / "store") as variables:
+        cluster.settings += TIERING
+        cluster.variables |= variables | {"LD_PRELOAD": library}
+        with watched(cluster, *tiered):
+            for step in offload_history, withhold_store, hang_disk, crash_in_a_loop:
+                step(cluster)
+                cluster.await_health()
+
+
+TRIALS = {"load": load, "failures": failures}
+
+
+def run_trial(name: str, directory: Path, program: str) -> None:
+    directory.mkdir()
+    cluster = Cluster(directory, program)
+    try:
+        TRIALS[name](cluster)
+    finally:
+        cluster.running.kill(*cluster.running)
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--program", required=True, help="the sordini binary")
     parser.add_argument("--dir", type=Path, help="parent of the run's directory")
+    parser.add_argument("--only", choices=TRIALS, help="run one trial")
     args = parser.parse_args()
     if not shutil.which(args.program):
         parser.error(f"--program {args.program} is not an executable file")
     directory = Path(tempfile.mkdtemp(prefix="balancing-", dir=args.dir)).resolve()
     print(f"data and logs in {directory}", flush=True)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    cluster = Cluster(directory, args.program)
     try:
-        trial(cluster)
+        for name in [args.only] if args.only else TRIALS:
+            run_trial(name, directory / name, args.program)
     except subprocess.CalledProcessError as error:
         print(f"FAILED: {' '.join(error.cmd)}: {error.stdout}{error.stderr}")
         return 1
     except (RuntimeError, subprocess.TimeoutExpired) as error:
         print(f"FAILED: {error}")
         return 1
-    finally:
-        cluster.running.kill(*cluster.running)
     print("passed")
     shutil.rmtree(directory)
     return 0
