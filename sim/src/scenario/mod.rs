@@ -315,7 +315,7 @@ impl Scenario {
             founders,
             replicas,
             machines: Machines::read(root, nodes)?,
-is_steady: root.flag("steady")?.unwrap_or(true),
+            is_steady: root.flag("steady")?.unwrap_or(true),
             seeds: root.number("seeds", 1..1 << 32)?.unwrap_or(20),
             seed: root.number("seed", 0..u64::MAX)?,
             span,

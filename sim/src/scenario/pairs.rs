@@ -69,7 +69,11 @@ const CONFLICTS: &[(&[&str], &[&str], &str)] = &[
         &["scrubbing"],
         "scrubbing is drawn for the repairs of clusters",
     ),
-(&["disk_unmounted"], &["operator"], "it may shrink the cluster before the second disk is lost"),
+    (
+        &["disk_unmounted"],
+        &["operator"],
+        "it may shrink the cluster before the second disk is lost",
+    ),
     (TOOLS, TOOLS, "a run ends with one tool"),
     (TOOLS, DESTRUCTIVE, "a tool's phase injects its own damage, and must know all that there is"),
     (&[COMPACTED], &[TIERED], "the broker refuses to tier a compacted topic"),

@@ -149,7 +149,7 @@ pub const EXCLUSIONS: &[Exclusion] = &[
             "disk_lost",
             "disk_old",
             "disk_swapped",
-"disk_unmounted",
+            "disk_unmounted",
             "few_elections",
             "metadata_true",
             "new_topics",

@@ -87,7 +87,7 @@ impl World {
             let strike = &mut self.strikes[n];
             // These faults lose a disk when they end.
             let name = self.scenario.faults[strike.spec].name();
-let is_harmless = !matches!(name, "disk_old" | "disk_unmounted");
+            let is_harmless = !matches!(name, "disk_old" | "disk_unmounted");
             strike.hit.take_if(|hit| !healthy.contains(&hit.node) || !is_harmless);
             self.mend(n as u32);
         }

@@ -71,8 +71,8 @@ impl World {
     }
 
     fn predicts_balance(&self) -> bool {
-self.scenario.is_steady && !self.balancing.has_settled
-}
+        self.scenario.is_steady && !self.balancing.has_settled
+    }
 
     fn informed_metadata(&self) -> Option<&Metadata> {
         let all = self.nodes.iter().filter(|node| node.up).map(|node| node.shard.node().metadata());
@@ -101,7 +101,7 @@ self.scenario.is_steady && !self.balancing.has_settled
     pub fn await_balance(&mut self) -> Result<(), Failure> {
         let is_judged = self.checks_balance() && !self.balancing.is_over;
         self.ledger.balance.is_steady = is_judged;
-let settled = if is_judged { self.judge_balance() } else { Ok(()) };
+        let settled = if is_judged { self.judge_balance() } else { Ok(()) };
         self.balancing = Balancing { is_over: true, ..Balancing::default() };
         settled
     }
@@ -159,9 +159,11 @@ let settled = if is_judged { self.judge_balance() } else { Ok(()) };
                 return Ok(());
             }
             if self.now > began + patience && (!is_quiet || unmet.is_some()) {
-// The operator adds space only if the controller asks for it, or cannot act.
-let is_asked = self.controller_plan().is_none_or(|plan| !plan.is_executed || plan.blocked.iter().any(Blocked::needs_operator));
-if is_asked && self.enlarge_exhausted_disks() {
+                // The operator adds space only if the controller asks for it, or cannot act.
+                let is_asked = self.controller_plan().is_none_or(|plan| {
+                    !plan.is_executed || plan.blocked.iter().any(Blocked::needs_operator)
+                });
+                if is_asked && self.enlarge_exhausted_disks() {
                     began = self.now;
                     continue;
                 }
@@ -272,7 +274,8 @@ if is_asked && self.enlarge_exhausted_disks() {
         let running = self.nodes.iter().filter(|node| remains(NodeId(node.id as i32)));
         let replicas = running.flat_map(|node| node.shard.node().partitions().values());
         let mut sets = replicas.map(|replica| &replica.replicated.replica.hard().configuration);
-!self.has_unmounted_volume() && metadata.members().is_quorum(|id| remains(id.node))
+        !self.has_unmounted_volume()
+            && metadata.members().is_quorum(|id| remains(id.node))
             && metadata.topics().flat_map(|topic| &topic.partitions).all(keeps)
             && sets.all(|set| set.voters.is_empty() || set.is_quorum(|id| remains(id.node)))
     }

@@ -44,9 +44,10 @@ impl World {
             ready => node.disk.index(ready),
         };
         let next = node.platter.peek_in(lane, choice).map(|op| classify(&op.kind));
-let is_sync = |op: &DiskOp| trace::makes_durable(op) || matches!(op.kind, OpKind::SyncDir { .. });
-if node.stuck[lane as usize] > 0
-|| node.syncs_stuck > 0 && node.platter.peek_in(lane, choice).is_some_and(is_sync)
+        let is_sync =
+            |op: &DiskOp| trace::makes_durable(op) || matches!(op.kind, OpKind::SyncDir { .. });
+        if node.stuck[lane as usize] > 0
+            || node.syncs_stuck > 0 && node.platter.peek_in(lane, choice).is_some_and(is_sync)
             || next.is_some_and(|(role, _)| node.stuck_roles.contains(&role))
         {
             node.held[lane as usize] += 1;

@@ -52,7 +52,9 @@ impl World {
     pub fn may_damage(&self, node: u32) -> bool {
         let is_intact = |other: &Node| other.platter.is_sound() && !other.platter.may_lie();
         !self.scenario.cluster
-            || self.is_whole() && !self.has_unmounted_volume() && self.members().filter(|other| other.id != node).all(is_intact)
+            || self.is_whole()
+                && !self.has_unmounted_volume()
+                && self.members().filter(|other| other.id != node).all(is_intact)
     }
 
     /// The files of a node's partitions whose other replicas are intact, while other nodes have
@@ -63,7 +65,7 @@ impl World {
         for node in self.members().filter(|node| node.id != id) {
             let paths = node.platter.damaged_paths().filter(|_| !node.platter.may_lie());
             let paths = paths.filter(|_| self.is_whole() && !self.has_unmounted_volume());
-let Some(paths) = paths else { return BTreeSet::new() };
+            let Some(paths) = paths else { return BTreeSet::new() };
             let known = node.platter.logs();
             for path in paths {
                 match known.iter().find(|(_, dir)| Some(dir) == directory(&path).as_ref()) {

@@ -180,7 +180,7 @@ impl Node {
             slow_until: 0,
             stuck: [0; 3],
             syncs_stuck: 0,
-workers_stuck: 0,
+            workers_stuck: 0,
             stuck_roles: Vec::new(),
             timers_late: 0,
             timers_early: 0,
@@ -238,7 +238,8 @@ workers_stuck: 0,
     pub(super) fn is_well(&self, since: Nanos, now: Nanos) -> bool {
         let disk_is_well = self.disk_factor == 1
             && self.slow_until <= now
-            && self.stuck == [0; 3] && self.syncs_stuck == 0
+            && self.stuck == [0; 3]
+            && self.syncs_stuck == 0
             && self.stuck_roles.is_empty()
             && self.platter.faults.is_empty()
             && self.platter.counts.full == self.full_at_boot;

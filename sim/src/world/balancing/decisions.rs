@@ -127,16 +127,16 @@ impl World {
         let Some(layout) = self.layout_in(metadata) else { return Ok(()) };
         let case = Case { world: self, timeline: &self.balancing.timeline, before, layout };
         let after = case.follow(metadata);
-if !self.predicts_balance() {
-    for one in &after.moves[before.moves.len()..] {
-        if let Some(goal) = one.reason.goal().filter(|goal| *goal != Goal::Replication) {
-            let fails = |why: String| Failure::new(HARMLESS, format!("{one}, but {why}"));
-            case.racks(one, goal).map_err(fails)?;
+        if !self.predicts_balance() {
+            for one in &after.moves[before.moves.len()..] {
+                if let Some(goal) = one.reason.goal().filter(|goal| *goal != Goal::Replication) {
+                    let fails = |why: String| Failure::new(HARMLESS, format!("{one}, but {why}"));
+                    case.racks(one, goal).map_err(fails)?;
+                }
+            }
+            self.balancing.decisions = after;
+            return Ok(());
         }
-    }
-    self.balancing.decisions = after;
-    return Ok(());
-}
         for id in after.lost.difference(&before.lost) {
             case.brakes(*id, "lost").map_err(|what| Failure::new(CALM, what))?;
         }
@@ -261,8 +261,9 @@ impl Case<'_> {
         if settings.is_forced || !timeline.had_one_controller(now, REACTION) {
             return Ok(());
         }
-        let is_handled = |id: u32| self.before.lost.contains(&id) || self.before.draining.contains(&id);
-let counted = || self.layout.nodes.values().filter(|node| !is_handled(node.id));
+        let is_handled =
+            |id: u32| self.before.lost.contains(&id) || self.before.draining.contains(&id);
+        let counted = || self.layout.nodes.values().filter(|node| !is_handled(node.id));
         let is_down = |id: u32| timeline.was(id, State::Down, now, NOTICE - REACTION);
         let is_slow = |id: u32| {
             let mut busy = self.layout.partitions.iter().filter(|partition| partition.rate > 0);
@@ -340,7 +341,7 @@ let counted = || self.layout.nodes.values().filter(|node| !is_handled(node.id));
         if goal == Goal::Replication && !settings.is_forced {
             let grace = match one.reason {
                 // Only a cool-down in the ISR clears the time that it has been out.
-Reason::LostNode => settings.cooldown.max(2 * SECOND) + SECOND,
+                Reason::LostNode => settings.cooldown.max(2 * SECOND) + SECOND,
                 _ => 64 * settings.cooldown,
             };
             let longest = one.removed().map(|id| timeline.troubled_for(id, one.at, grace)).max();

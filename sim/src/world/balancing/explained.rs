@@ -52,7 +52,7 @@ impl World {
         let node = &self.nodes[sample.controller?.0 as usize];
         let members = node.shard.node().metadata().members();
         let can_commit = members.is_quorum(|id| timeline.state(id.node.0 as u32) == State::Well);
-self.controller_plan().filter(|_| can_commit)
+        self.controller_plan().filter(|_| can_commit)
     }
 
     fn compare_disks(&self, plan: &Plan) -> Result<(), Failure> {

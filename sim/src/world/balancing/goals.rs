@@ -72,11 +72,12 @@ impl Layout {
 
     fn vote_on_lost_node(&self) -> Option<String> {
         let drained = self.nodes.values().filter(|node| node.is_draining);
-let voter = self.due_for_replacement().chain(drained).find(|node| node.is_voter)?;
+        let voter = self.due_for_replacement().chain(drained).find(|node| node.is_voter)?;
         let open = self.nodes.values().filter(|node| node.is_open());
-        let others = self.nodes.values().filter(|n| n.state != State::Down && !n.is_draining).count();
+        let others =
+            self.nodes.values().filter(|n| n.state != State::Down && !n.is_draining).count();
         (others >= 3 && open.count() == others)
-            .then(|| format!("node {} is down or drained, and still votes on the metadata", voter.id))
+            .then(|| format!("node {} is down or drained, and keeps its vote", voter.id))
     }
 
     fn crowded_votes(&self) -> Option<String> {
@@ -254,9 +255,11 @@ impl World {
         }
         let Some(layout) = self.layout() else { return Ok(()) };
         let watch = layout.settings.watch() + REACTION;
-// Time in which the whole cluster was down does not count.
-let has_served = |id: &u32| timeline.was(*id, State::Well, now, layout.settings.timeout + REACTION);
-if !layout.nodes.keys().any(has_served) || !timeline.had_one_controller(now, watch)
+        // Time in which the whole cluster was down does not count.
+        let has_served =
+            |id: &u32| timeline.was(*id, State::Well, now, layout.settings.timeout + REACTION);
+        if !layout.nodes.keys().any(has_served)
+            || !timeline.had_one_controller(now, watch)
             || !timeline.always(now, watch, |sample| sample.repairs)
             || !layout.nodes.keys().all(|id| timeline.is_plain(*id, now, watch))
             || layout.nodes.values().any(|node| node.mark.is_some())

@@ -146,7 +146,7 @@ impl World {
                 is_demoted: configs.get("broker.demoted").is_some_and(|value| value == "true"),
                 is_closed: crate::world::resizing::is_closed(metadata, *node),
                 is_lost: marks.is_some_and(|marks| marks.is_lost),
-is_draining: marks.is_some_and(|marks| marks.is_draining),
+                is_draining: marks.is_some_and(|marks| marks.is_draining),
                 mark: troubled.map(|marks| marks.until_ms < self.wall_ms()),
             };
             (id, machine)

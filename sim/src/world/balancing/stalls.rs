@@ -152,7 +152,7 @@ impl World {
             && faults.all(|name| name.starts_with("store_") || name == "disk_full" && has_room())
     }
 
-    /// What `sordini cluster explain` would show.
+    /// What `sordini cluster balance explain` would show.
     pub(super) fn controller_plan(&self) -> Option<Plan> {
         let node = self.leader(LogId::METADATA)?;
         let (mono, wall) = (node.clock.mono(self.now), node.clock.wall(self.now));
