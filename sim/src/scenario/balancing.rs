@@ -207,7 +207,7 @@ fn losses(plot: &mut Plot<'_>) {
 
 /// Disks with room for about one more replica, of which one is too full or is lost.
 fn small_disks(plot: &mut Plot<'_>) {
-    plot.cluster(&[5, 5, 6], &[0]);
+    plot.cluster(&[5, 5, 6], &[0, 0, 3]);
     plot.partitions = plot.nodes;
     let sizes = [600_000, 600_000, 600_000, 600_000, 670_000, 670_000, 670_000, 900_000];
     let sizes: Vec<u64> = (0..plot.nodes).map(|_| *plot.chance.pick(&sizes)).collect();

@@ -103,6 +103,7 @@ fn ordinary(seed: u64) -> Draft {
     super::incidents::draw(seed, &mut draft, shape);
     super::timeouts::draw(seed, &mut draft, shape);
     super::reach::aim(seed, &mut draft);
+    super::placement::draw(seed, &mut draft, shape);
     super::misleading::draw(seed, &mut draft, shape);
     draft
 }

@@ -30,6 +30,9 @@ const SETTINGS: &[(&str, Need)] = &[
     (ONE_REPLICA, SOLE_REPLICAS),
     ("min.insync.replicas", Key("min.insync.replicas")),
     ("follower fetching", Key("replica.selector.class")),
+    ("racks", Key("racks")),
+    ("disk sizes", Key("disk_bytes")),
+    ("balancing", Key("balance.interval.ms")),
     ("relaxed flush", Key("log.flush")),
     ("authorizer", Key("authorizer.class.name")),
     ("feature level 1", Key("feature.level.max")),
@@ -42,8 +45,16 @@ const SETTINGS: &[(&str, Need)] = &[
     (LAST_EPOCHS, Is("first_leader_epoch", |epoch| epoch.as_integer() > Some(1 << 30))),
 ];
 const TOPOLOGIES: &[&str] = &[ONE_NODE, TWO_NODES, "five nodes"];
-const OF_CLUSTERS: &[&str] =
-    &[TWO_NODES, "five nodes", ONE_REPLICA, "min.insync.replicas", "follower fetching"];
+const OF_CLUSTERS: &[&str] = &[
+    TWO_NODES,
+    "five nodes",
+    ONE_REPLICA,
+    "min.insync.replicas",
+    "follower fetching",
+    "racks",
+    "disk sizes",
+    "balancing",
+];
 const TOOLS: &[&str] =
     &["tool backup", "tool backup_data", "tool bucket", "tool import", "tool restore"];
 
@@ -76,6 +87,7 @@ const CONFLICTS: &[(&[&str], &[&str], &str)] = &[
     ),
     (TOOLS, TOOLS, "a run ends with one tool"),
     (TOOLS, DESTRUCTIVE, "a tool's phase injects its own damage, and must know all that there is"),
+    (&["balancing"], &["unclean"], "its operator replaces dead nodes by hand"),
     (&[COMPACTED], &[TIERED], "the broker refuses to tier a compacted topic"),
 ];
 
