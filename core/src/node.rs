@@ -9,6 +9,7 @@ mod batch_sizes;
 mod clients;
 mod compat;
 mod dynamic;
+mod invariants;
 mod lending;
 mod lifecycle;
 mod metadata;

@@ -6,6 +6,8 @@
 //! connection go with it in one stroke. What wakes a wait is a position of a log that moved, a read
 //! that came back, or its time.
 
+mod invariants;
+
 use crate::base::{Call, ConnId, RequestId};
 pub use crate::base::{Need, Needs, Scarce};
 use crate::counts::Errors;

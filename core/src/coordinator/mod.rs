@@ -84,4 +84,11 @@ impl Coordinators {
     pub(crate) fn coordinator_memory(&self) -> (u64, u64) {
         (self.groups.runtime.memory(), self.transactions.runtime.memory())
     }
+
+    pub fn invariants(&self) {
+        self.groups.runtime.invariants();
+        self.groups.runtime.loaded().for_each(|(_, groups)| groups.invariants());
+        self.transactions.runtime.invariants();
+        self.transactions.runtime.loaded().for_each(|(_, all)| all.invariants());
+    }
 }

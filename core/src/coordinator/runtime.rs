@@ -4,6 +4,8 @@
 //! hash to it. Each change is appended as one batch, and responses that show it wait for its
 //! commit. A [`StateMachine`] supplies the rest, and knows neither node nor log.
 
+mod invariants;
+
 use super::barriers::{Barrier, Barriers};
 use crate::base::{Need, Record};
 use crate::caps::Budget;

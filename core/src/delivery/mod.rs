@@ -8,6 +8,7 @@ mod acknowledge;
 mod acquire;
 mod dead_letters;
 mod drain;
+mod invariants;
 mod letters;
 mod partition;
 mod pieces;

@@ -81,6 +81,13 @@ impl Sessions {
         let from = self.by_conn.range((conn, SessionKey::default())..);
         from.take_while(move |(other, _)| *other == conn).map(|(_, key)| key)
     }
+
+    /// Recomputes the index, and returns the memory that the sessions are charged.
+    pub fn invariants(&self) -> u64 {
+        let by_conn = self.all.iter().map(|(key, session)| (session.conn, key.clone()));
+        assert_eq!(self.by_conn, by_conn.collect::<BTreeSet<_>>(), "share sessions by connection");
+        self.all.values().map(|session| session.memory).sum()
+    }
 }
 
 impl Deliveries {

@@ -6,6 +6,8 @@
 //! Where the cache is full, a new session takes the place of one that nobody has used for two minutes, or else of the
 //! smallest one that has had its place for as long, if it is smaller than the new one: what a session saves grows with it.
 
+mod invariants;
+
 use super::partitions::{IdleIndex, Partitions};
 use super::{Target, TopicKey};
 use crate::auth::Principal;

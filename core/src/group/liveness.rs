@@ -2,7 +2,7 @@
 
 use super::Draft;
 use super::channel::Channel;
-use super::timers::Timer;
+use super::timers::{Timer, Timers};
 use sordini_btree::BTreeMap;
 use sordini_log::Mono;
 use sordini_wire::primitive::Str;
@@ -115,6 +115,16 @@ impl Liveness {
             Timer::Duty(id) => self.0.get_mut(&id)?.owes.take_if(|at| *at <= now).map(|_| id),
             // Left from the time when the group had another type.
             Timer::Join | Timer::Sync | Timer::Promise(_) | Timer::DeadLetters => None,
+        }
+    }
+
+    /// Each session and each rebalance timeout has its timer.
+    pub fn invariants(&self, group: &Str, timers: &Timers) {
+        for (id, live) in self.0.iter() {
+            let ends = |at: Mono| timers.is_set(at, group, Timer::Member(id.clone()));
+            assert!(live.timer.is_some_and(ends), "the session of {id:?} has no timer");
+            let is_timed = |at: Mono| timers.is_set(at, group, Timer::Duty(id.clone()));
+            assert!(live.owes.is_none_or(is_timed), "the revocation of {id:?} has no timer");
         }
     }
 }

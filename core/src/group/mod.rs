@@ -22,6 +22,7 @@ pub mod consumer;
 pub(crate) mod copied;
 pub mod describe;
 mod expire;
+mod invariants;
 pub mod kafka;
 mod liveness;
 pub mod offsets;
@@ -279,13 +280,17 @@ impl Group {
         Group { saved: Saved::default(), members: Members::default(), lasts, memory: 0 }
     }
 
-    /// Brings its share of a total up to date.
-    fn charge(&mut self, id: &str, total: &mut u64) {
+    fn current_memory(&self, id: &str) -> u64 {
         let members = match &self.members {
             Members::Classic(classic) => classic.memory(id),
             _ => 0,
         };
-        let memory = GROUP_BYTES + id.len() as u64 + self.saved.memory(id) + members;
+        GROUP_BYTES + id.len() as u64 + self.saved.memory(id) + members
+    }
+
+    /// Brings its share of a total up to date.
+    fn charge(&mut self, id: &str, total: &mut u64) {
+        let memory = self.current_memory(id);
         *total = *total + memory - std::mem::replace(&mut self.memory, memory);
     }
 

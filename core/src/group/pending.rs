@@ -125,6 +125,18 @@ impl Pending {
             from.next().is_some_and(|((of, ..), _)| **of == *group)
         }
     }
+
+    /// Recomputes the index and the memory.
+    pub fn invariants(&self) {
+        let (mut by_producer, mut memory) = (BTreeMap::<i64, BTreeSet<Key>>::new(), 0_u64);
+        for (key, all) in self.all.iter() {
+            for wanted in all {
+                by_producer.entry(wanted.producer_id).or_default().insert(key.clone());
+                memory += wanted.memory;
+            }
+        }
+        assert_eq!((&self.by_producer, self.memory), (&by_producer, memory), "pending offsets");
+    }
 }
 
 impl Groups {

@@ -47,4 +47,8 @@ impl Timers {
         }
         due
     }
+
+    pub fn is_set(&self, at: Mono, group: &Str, timer: Timer) -> bool {
+        self.0.contains(&(at, group.clone(), timer))
+    }
 }

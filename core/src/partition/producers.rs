@@ -5,6 +5,8 @@
 //! duplicate and is answered with what was answered first; one that continues the sequence is
 //! appended; everything else is refused, so that a record can neither double nor swap places.
 
+mod invariants;
+
 use crate::limits::PRODUCER_BATCHES;
 use sha2::{Digest, Sha256};
 use smallvec::SmallVec;

@@ -147,4 +147,8 @@ impl Reads {
             self.retry_fetch(replicas, cx, id);
         }
     }
+
+    pub fn invariants(&self) {
+        self.fetch_sessions.invariants();
+    }
 }

@@ -16,6 +16,7 @@
 //! can never be taken for one of the next.
 
 pub mod end;
+mod invariants;
 pub mod messages;
 pub mod outcomes;
 pub mod saved;

@@ -31,6 +31,9 @@ use std::sync::Arc;
 /// How old records get where nobody says anything else, ms: Kafka's default, and ours.
 const RETENTION_MS: i64 = 7 * 24 * 3_600_000;
 
+/// One turn in so many recomputes derived state. A wrong index or counter outlasts that many.
+const INVARIANTS_ONE_IN: u64 = 61;
+
 /// A broker with its disk and its clock.
 #[derive(Clone, Debug)]
 pub struct Node {
@@ -431,6 +434,9 @@ impl World {
             self.check_manifests(id)?;
             self.start_store(id)?;
             self.take_source_ops(id);
+            if self.events.is_multiple_of(INVARIANTS_ONE_IN) {
+                self.nodes[id as usize].shard.node().invariants();
+            }
         }
         self.count_turn(id);
         self.tell_stands(id);

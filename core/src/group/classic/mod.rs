@@ -9,6 +9,7 @@
 //! crash: its members have got nothing from it yet.
 
 mod convert;
+mod invariants;
 mod join;
 mod rebalance;
 mod show;

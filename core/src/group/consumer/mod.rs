@@ -52,7 +52,7 @@ type Member = ConsumerGroupMemberMetadataValue;
 /// What of a group ends with the process; the rest is in the log.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Consumers {
-    live: Liveness,
+    pub(super) live: Liveness,
     /// Ids of static members by their instance ids.
     instances: BTreeMap<Str, Str>,
     /// End of the metadata log when the group's topics were last looked at.

@@ -38,7 +38,7 @@ const JOINS: i32 = 0;
 /// What of a share group ends with its coordinator.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ShareGroup {
-    live: Liveness,
+    pub(super) live: Liveness,
     /// When the leaders are next reminded of dead letters.
     reminder: Option<Mono>,
     /// The end of the metadata log when the topics were last compared.

@@ -37,7 +37,7 @@ pub const KIND: &str = "streams";
 /// What of a streams group ends with its coordinator.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StreamsGroup {
-    live: Liveness,
+    pub(super) live: Liveness,
     layout: Layout,
     /// The end of the metadata log when the layout was derived.
     looked_at: Option<Offset>,

@@ -1,0 +1,19 @@
+//! Compares derived state with its recomputation, before a client can notice a difference.
+
+use super::Node;
+
+impl Node {
+    /// Checks indexes, timers and counters between two turns. It visits all state, so only the
+    /// simulator calls it.
+    ///
+    /// # Panics
+    /// If one of them differs from its recomputation.
+    pub fn invariants(&self) {
+        self.metadata().invariants();
+        self.partitions().values().for_each(|partition| partition.producers.invariants());
+        self.waits.invariants();
+        self.reads.invariants();
+        self.coordinators.invariants();
+        self.deliveries.invariants();
+    }
+}
