@@ -8,6 +8,7 @@ use super::letters::{Letter, Letters};
 use super::partition::{Retry, SharePartition};
 use super::reader::{Batches, Demand};
 use super::{Common, Output};
+use crate::base::Backoff;
 use crate::config::share::{QUEUE_ENABLE, ShareConfig};
 use crate::config::topic::Compression;
 use crate::context::Context;
@@ -23,8 +24,8 @@ use sordini_mutant::mutant;
 use sordini_wire::batch::Record;
 use sordini_wire::codec::Codec;
 
-/// The first and the longest pause before an append is repeated, ms.
-const RETRY_MS: (u64, u64) = (1000, 4000);
+/// The pauses before an append is repeated.
+const RETRY: Backoff = Backoff::new(1000, 4000);
 /// The pause before an unusable queue is tried again, and between two warnings, ms.
 const BLOCKED_MS: u64 = 500;
 const WARNING_MS: u64 = 60_000;
@@ -68,7 +69,7 @@ impl DeadLetters {
     pub fn due(&self) -> Option<Mono> {
         match &self.progress {
             Progress::Idle | Progress::Reading => None,
-            Progress::Sending(request) => Some(request.retry.at),
+            Progress::Sending(request) => Some(request.retry.backoff.due()),
             Progress::Blocked(until) => Some(*until),
         }
     }
@@ -256,7 +257,7 @@ impl SharePartition {
         let tag = Tag { window: self.number, sequence: common.next_number(cx.rng) };
         let message = Message::DeadLetters(tag, queue.log, format.build(&mut letters));
         Progress::Sending(Box::new(Request {
-            retry: Retry::new(tag.sequence, message, RETRY_MS),
+            retry: Retry::new(tag.sequence, message, RETRY),
             log: queue.log,
             spans: letters.iter().map(|letter| letter.offset..letter.offset + 1).collect(),
             since: cx.now(),

@@ -11,6 +11,7 @@ use super::dead_letters::DeadLetters;
 use super::position::Search;
 use super::reader::Reading;
 use super::{Common, Output};
+use crate::base;
 use crate::config::share::{Backoff, ShareConfig};
 use crate::context::Context;
 use crate::metadata::internal::{OFFSETS_TOPIC, partition_of};
@@ -24,8 +25,8 @@ use sordini_log::{Epoch, LogId, Mono, Now, Offset};
 use sordini_marks::Mark;
 use sordini_wire::record::group::ShareWindowValue;
 
-/// The first and the longest pause before a request to the coordinator is repeated, ms.
-const RETRY_MS: (u64, u64) = (100, 1000);
+/// The pauses before a request to the coordinator is repeated.
+const RETRY: base::Backoff = base::Backoff::new(100, 1000);
 /// How long a refused load stands, ms.
 const REFUSAL_MS: u64 = 200;
 /// The pause before a capped write is repeated, ms.
@@ -55,14 +56,12 @@ pub(super) enum Phase {
 pub(super) struct Retry {
     pub sequence: i64,
     message: Message,
-    pub at: Mono,
-    /// The next pause and the longest, ms.
-    pause_ms: (u64, u64),
+    pub backoff: base::Backoff,
 }
 
 impl Retry {
-    pub fn new(sequence: i64, message: Message, pause_ms: (u64, u64)) -> Retry {
-        Retry { sequence, message, at: Mono::default(), pause_ms }
+    pub fn new(sequence: i64, message: Message, backoff: base::Backoff) -> Retry {
+        Retry { sequence, message, backoff }
     }
 
     /// Sends the request to the leader of `log`, if that is due.
@@ -73,9 +72,8 @@ impl Retry {
         common: &mut Common,
         log: Option<LogId>,
     ) {
-        if self.at <= cx.now() {
-            let (pause, longest) = self.pause_ms;
-            (self.at, self.pause_ms.0) = (cx.now().after_ms(pause), longest.min(2 * pause));
+        if self.backoff.is_due(cx.now()) {
+            self.backoff.schedule(cx.now());
             let to = log.and_then(|log| replicas.leader_node(cx.local, log));
             common.output.extend(to.map(|to| Output::Send(to, self.message.clone())));
         }
@@ -169,7 +167,7 @@ impl SharePartition {
     }
 
     pub fn deadline(&self) -> Option<Mono> {
-        let retry = self.request.as_ref().map(|(retry, _)| retry.at);
+        let retry = self.request.as_ref().map(|(retry, _)| retry.backoff.due());
         let (reads, letters) = ([self.reread_at, self.piece_until], self.dead_letters.due());
         let all = [retry, self.rewrite_at, self.expiry, letters].into_iter().chain(reads);
         all.flatten().min()
@@ -281,7 +279,7 @@ impl SharePartition {
         };
         let tag = Tag { window: self.number, sequence };
         let message = Message::State(tag, self.key.clone(), request);
-        Some((Retry::new(sequence, message, RETRY_MS), self.window.version()))
+        Some((Retry::new(sequence, message, RETRY), self.window.version()))
     }
 
     /// Takes a response of the coordinator or the dead letter queue, unless it is outdated.

@@ -3,6 +3,7 @@
 //! A batch of a transaction is appended only if the transaction's coordinator knows of the
 //! partition: else nobody would tell it later how the transaction ended.
 
+use crate::base::Backoff;
 use crate::txn::messages::Join;
 use crate::txn::{Producer, Refusal};
 use sordini_btree::BTreeMap;
@@ -10,8 +11,8 @@ use sordini_log::{Mono, Offset};
 
 /// After so long without an answer the coordinator is asked again, ms.
 pub const ASK_AGAIN_MS: u64 = 200;
-/// That interval doubles up to so much while refusals arrive too late to count, ms.
-const ASK_AGAIN_MS_MAX: u64 = 12_800;
+/// That interval doubles while refusals arrive too late to count.
+const ASK_AGAIN: Backoff = Backoff::new(ASK_AGAIN_MS, 12_800);
 /// Nobody waits so long for an answer, ms.
 const FORGET_MS: u64 = 60_000;
 /// Refusals are dropped early once there are so many entries.
@@ -30,9 +31,9 @@ enum Said {
 struct Question {
     /// The numbers of the first request without a response, and of its last repetition.
     numbers: (u64, u64),
-    /// When it was asked last, and how many ms later it is repeated.
+    /// When it was asked last, and how much later it is repeated.
     at: Mono,
-    interval_ms: u64,
+    interval: Backoff,
     said: Said,
     /// The refusal of the question before, and when that was asked.
     earlier: Option<(Mono, Refusal)>,
@@ -108,15 +109,15 @@ impl Joined {
         let known = self.questions.get(&(id, epoch));
         let earlier = known.and_then(Question::refusal);
         let open = known.filter(|known| known.said == Said::Nothing);
-        if open.is_some_and(|open| now.ms_since(open.at) < open.interval_ms) {
+        if open.is_some_and(|open| now.ms_since(open.at) < open.interval.pause_ms()) {
             return false;
         }
-        let (first, interval_ms) =
-            open.map_or((number, ASK_AGAIN_MS), |open| (open.numbers.0, open.interval_ms));
+        let (first, interval) =
+            open.map_or((number, ASK_AGAIN), |open| (open.numbers.0, open.interval));
         let (numbers, said) = ((first, number), Said::Nothing);
         self.questions.insert(
             (id, epoch),
-            Question { numbers, at: now, interval_ms, said, earlier, has_own_epoch: false },
+            Question { numbers, at: now, interval, said, earlier, has_own_epoch: false },
         );
         true
     }
@@ -141,7 +142,7 @@ impl Joined {
         let (first, last) = question.numbers;
         let is_overtaken = (first..last).contains(&join.number) && question.said == Said::Nothing;
         if is_overtaken && done.is_err() {
-            question.interval_ms = (2 * question.interval_ms).min(ASK_AGAIN_MS_MAX);
+            question.interval.grow();
             return false;
         }
         let counts = is_overtaken || join.number == last && !matches!(question.said, Said::Part(_));

@@ -12,7 +12,7 @@
 //! The round runs beside the replication of the commit, serves all requests that wait, and involves
 //! neither a disk nor the controller.
 
-use crate::base::{Call, Needs};
+use crate::base::{Backoff, Call, Needs};
 use crate::context::{Local, TurnContext};
 use crate::coordinator::Coordinators;
 use crate::metadata::TopicId;
@@ -26,8 +26,8 @@ use sordini_log::{LogId, Mono, Offset};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::ReplicaId;
 
-/// How often a round is repeated, ms. A message may be lost, or a log's tail truncated.
-const REPEAT_MS: u64 = 100;
+/// How often a round is repeated. A message may be lost, or a log's tail truncated.
+const REPEAT: Backoff = Backoff::fixed(100);
 /// How long a response waits at most, ms: Kafka's `offsets.commit.timeout.ms`.
 const WAIT_MS: u64 = 5000;
 
@@ -45,7 +45,7 @@ struct Round {
     held: Vec<Held>,
     /// Where the metadata log of each replica ended, at some time since the round began.
     ends: BTreeMap<ReplicaId, Offset>,
-    ask_at: Mono,
+    repeat: Backoff,
 }
 
 #[derive(Clone, Debug)]
@@ -61,7 +61,7 @@ struct Held {
 impl ByName {
     /// When `by_name_flush` is wanted.
     pub fn deadline(&self) -> Option<Mono> {
-        self.round.as_ref().map(|round| round.ask_at)
+        self.round.as_ref().map(|round| round.repeat.due())
     }
 }
 
@@ -94,10 +94,9 @@ impl Coordinators {
         waits: &mut Waits,
         now: Mono,
     ) {
-        while let Some(mut round) =
-            self.groups.by_name.round.take().or_else(|| self.begin_round(now))
+        while let Some(mut round) = self.groups.by_name.round.take().or_else(|| self.begin_round())
         {
-            if round.ask_at <= now {
+            if round.repeat.is_due(now) {
                 self.ask_voters(replicas, local, peers, waits, now, &mut round);
             }
             let applied = replicas.metadata.end();
@@ -125,13 +124,13 @@ impl Coordinators {
         }
     }
 
-    fn begin_round(&mut self, now: Mono) -> Option<Round> {
+    fn begin_round(&mut self) -> Option<Round> {
         let held = std::mem::take(&mut self.groups.by_name.next);
         (!held.is_empty()).then(|| Round {
             number: self.barriers.next_number(),
             held,
             ends: BTreeMap::new(),
-            ask_at: now,
+            repeat: REPEAT,
         })
     }
 
@@ -158,7 +157,7 @@ impl Coordinators {
             }
         }
         self.groups.by_name.next = next;
-        round.ask_at = now.after_ms(REPEAT_MS);
+        round.repeat.schedule(now);
         let frame = Frame::WantMetadataEnd { round: round.number };
         for id in replicas.partitions.metadata_replicas().members() {
             if id == replicas.partitions.directory_id().first_replica(local.me()) {

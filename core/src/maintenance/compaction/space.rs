@@ -7,6 +7,7 @@
 //! space, or more to clean.
 
 use super::survey::Choice;
+use crate::base::Backoff;
 use crate::context::{Local, TurnContext};
 use crate::maintenance::Maintenance;
 use crate::replicas::Replicas;
@@ -20,9 +21,8 @@ const POLL_MS: u64 = 100;
 const SETTLE_MS: u64 = 1000;
 /// How long a stage waits for its log to become ready, ms.
 const READY_TIMEOUT_MS: u64 = 10_000;
-/// The pause after a cleaning that lacked space. It doubles with each one, up to the maximum, ms.
-const RETRY_MS: u64 = 1000;
-const RETRY_MS_MAX: u64 = 64_000;
+/// The pause after a cleaning that lacked space.
+const RETRY: Backoff = Backoff::new(1000, 64_000);
 /// Interval between warnings about the same log, ms.
 const WARN_INTERVAL_MS: u64 = 600_000;
 
@@ -51,7 +51,7 @@ pub(super) struct Shortfall {
     start: Offset,
     pub until: Offset,
     retry_at: Mono,
-    retry_ms: u64,
+    retry: Backoff,
 }
 
 /// Whether a stage that has `written` bytes takes another source of `bytes`.
@@ -104,14 +104,17 @@ impl Maintenance {
         work.pause = Some(Pause::new(now.after_ms(POLL_MS)));
         let has_skipped = std::mem::replace(&mut work.has_skipped, true);
         let state = self.compactor.logs.entry(log).or_default();
-        let (bytes, retry_ms) = match (state.shortfall, written + written / 8) {
-            (Some(last), bytes) if has_skipped => (last.bytes.min(bytes), last.retry_ms),
-            (Some(last), bytes) => (bytes, RETRY_MS_MAX.min(2 * last.retry_ms)),
-            (None, bytes) => (bytes, RETRY_MS),
+        let (bytes, retry) = match (state.shortfall, written + written / 8) {
+            (Some(last), bytes) if has_skipped => (last.bytes.min(bytes), last.retry),
+            (Some(mut last), bytes) => {
+                last.retry.grow();
+                (bytes, last.retry)
+            }
+            (None, bytes) => (bytes, RETRY),
         };
         let (start, until) = (replicas.storage().start(log), work.until);
-        let retry_at = now.after_ms(retry_ms);
-        state.shortfall = Some(Shortfall { bytes, start, until, retry_at, retry_ms });
+        let retry_at = now.after_ms(retry.pause_ms());
+        state.shortfall = Some(Shortfall { bytes, start, until, retry_at, retry });
     }
 
     /// Whether a cleaning whose largest source has `bytes` can begin. Warns if space is the reason.

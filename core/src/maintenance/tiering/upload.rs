@@ -10,6 +10,7 @@
 use super::Warning;
 use super::merge::Merged;
 use super::scrub::{Check, Finding, Object, Part};
+use crate::base::Backoff;
 use crate::chunk::ChunkBuilder;
 use crate::context::{Context, Ticket};
 use crate::metadata::remote::{Change, Chunk, ChunkName, Owner, PendingMarker, Update};
@@ -48,7 +49,7 @@ pub(super) struct Uploads {
     repairs: BTreeMap<LogId, BTreeSet<ChunkName>>,
     /// The last lost chunk of each log whose end is not that of a local batch.
     misaligned: BTreeMap<LogId, ChunkName>,
-    backoff_ms: u64,
+    backoff: Option<Backoff>,
     paused_until: Option<Mono>,
     warning: Warning,
 }
@@ -260,8 +261,8 @@ impl Uploads {
             };
             self.warning.report(cx.turn, &what);
             let longest = cx.local.config.remote.interval_ms.max(BACKOFF_MS);
-            self.backoff_ms = (2 * self.backoff_ms).clamp(BACKOFF_MS, longest);
-            self.paused_until = Some(cx.now().after_ms(self.backoff_ms));
+            let backoff = self.backoff.get_or_insert(Backoff::new(BACKOFF_MS, longest));
+            self.paused_until = Some(backoff.schedule(cx.now()));
             // The object may exist. A new claim makes it garbage even if no chunk follows.
             let end = match update.change {
                 Change::Add { chunk, .. } => chunk.name.base,
@@ -270,7 +271,7 @@ impl Uploads {
             update.change = Change::Claim { end };
         } else {
             replicas.store.marks().mark(Mark::ChunkUploaded);
-            self.backoff_ms = 0;
+            self.backoff = None;
         }
         self.finished.insert(log, *update);
         replicas.tiered_changes.insert(log);
