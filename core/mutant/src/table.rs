@@ -1190,6 +1190,46 @@ pub const MUTANTS: &[Mutant] = &[
         change: "a copy that stands still is not reported",
         known_from: "Sordini 9c382412",
     },
+    Mutant {
+        id: "Y10",
+        change: "a mirror omits the configs that a topic inherits from the source's brokers",
+        known_from: "any copy of only a topic's own configs",
+    },
+    Mutant {
+        id: "Y11",
+        change: "a mirror fetches by topic ID from a source whose IDs are zero",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Y12",
+        change: "a mirror does not fall back to an older version of a request",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Y13",
+        change: "the relative offsets in a compressed message of magic 1 count as absolute",
+        known_from: "KIP-31",
+    },
+    Mutant {
+        id: "Y14",
+        change: "the source's retention fails a first copy",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Y15",
+        change: "a mirror repeats a rejected login without a backoff",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Y16",
+        change: "a copy on a full disk does not follow the source's log start",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Y17",
+        change: "an OffsetFetch response for a single group counts as empty",
+        known_from: "KIP-709",
+    },
 ];
 
 impl Mutant {
