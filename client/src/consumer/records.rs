@@ -2,7 +2,7 @@
 
 use super::{ConsumerRecord, Cursor, Handler};
 use anyhow::Result;
-use sordini_wire::batch::{BatchView, RecordView, walk};
+use sordini_wire::batch::{BatchView, RecordView, legacy, walk};
 use sordini_wire::message::fetch::{AbortedTransaction, PartitionData};
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -19,8 +19,18 @@ pub fn deliver(
     let bytes = data.records.and_then(|records| records.contiguous()).unwrap_or_default();
     let mut aborted = Aborted::new(data.aborted_transactions.unwrap_or_default());
     let end = cursor.end.unwrap_or(i64::MAX);
-    for placed in walk(&bytes) {
-        let batch = placed?.batch;
+    let mut rest = &bytes[..];
+    loop {
+        let converted;
+        let (batch, size) = if legacy::is_legacy(rest) {
+            converted = legacy::convert(rest, batch_bytes_max)?;
+            let Some((batch, size)) = &converted else { break };
+            (batch.view(), *size)
+        } else {
+            let Some(placed) = walk(rest).next().transpose()? else { break };
+            (placed.batch, placed.batch.size())
+        };
+        rest = &rest[size..];
         batch.check_crc()?;
         let is_aborted = aborted.contains(&batch);
         if !is_aborted && !batch.attributes().control() && batch.next_offset() > cursor.position {

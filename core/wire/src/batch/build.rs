@@ -35,6 +35,8 @@ pub struct BatchBuilder {
     base_timestamp: i64,
     max_timestamp: i64,
     records_count: i32,
+    /// The offset delta of the next record.
+    next_delta: i32,
 }
 
 impl BatchBuilder {
@@ -59,6 +61,7 @@ impl BatchBuilder {
             base_timestamp: NO_TIMESTAMP,
             max_timestamp: NO_TIMESTAMP,
             records_count: 0,
+            next_delta: 0,
         }
     }
 
@@ -115,7 +118,7 @@ impl BatchBuilder {
         }
         self.max_timestamp = self.max_timestamp.max(timestamp);
         let timestamp_delta = timestamp.wrapping_sub(self.base_timestamp);
-        let offset_delta = self.records_count;
+        let offset_delta = self.next_delta;
         let size = 1
             + size_i64(timestamp_delta)
             + size_i32(offset_delta)
@@ -141,6 +144,15 @@ impl BatchBuilder {
             write_nullable(out, *value);
         }
         self.records_count += 1;
+        self.next_delta += 1;
+    }
+
+    /// Gives the next record this offset. False if it is out of order, or too far from the first.
+    pub(super) fn skip_to(&mut self, offset: i64) -> bool {
+        let delta = i32::try_from(offset - self.base_offset).ok();
+        let delta = delta.filter(|delta| (self.next_delta..i32::MAX).contains(delta));
+        self.next_delta = delta.unwrap_or(self.next_delta);
+        delta.is_some()
     }
 
     /// Records so far.
@@ -181,7 +193,7 @@ impl BatchBuilder {
         put(out, at::LEADER_EPOCH, self.leader_epoch.to_be_bytes());
         put(out, at::MAGIC, [2]);
         put(out, at::ATTRIBUTES, attributes.to_be_bytes());
-        put(out, at::LAST_OFFSET_DELTA, (self.records_count - 1).to_be_bytes());
+        put(out, at::LAST_OFFSET_DELTA, (self.next_delta - 1).to_be_bytes());
         put(out, at::BASE_TIMESTAMP, self.base_timestamp.to_be_bytes());
         put(out, at::MAX_TIMESTAMP, max_timestamp.to_be_bytes());
         put(out, at::PRODUCER_ID, producer_id.to_be_bytes());

@@ -30,6 +30,7 @@
 mod build;
 mod error;
 mod header;
+pub mod legacy;
 pub mod look;
 mod record;
 mod records;
