@@ -23,26 +23,36 @@ const READ_AHEAD_BYTES: usize = 128 << 10;
 #[derive(Debug)]
 pub struct RawConnection {
     inner: Connection,
-    opened: Instant,
+    /// When its last login began.
+    logged_in: Instant,
 }
 
 impl RawConnection {
     /// Connects, negotiates versions and authenticates. No step waits longer than `wait` for a byte.
     pub fn open(address: &Address, security: &Security, wait: Duration) -> Result<RawConnection> {
-        let (opened, wait) = (Instant::now(), wait.max(Duration::from_millis(1)));
+        let (logged_in, wait) = (Instant::now(), wait.max(Duration::from_millis(1)));
         let link = security.link(address.connect(wait.min(CONNECT_TIMEOUT))?, address)?;
         let mut inner = Connection::over(link, address, wait, HANDSHAKE_BYTES_MAX)?;
         inner.set_read_timeout(wait)?;
         security.authenticate(&mut inner)?;
-        Ok(RawConnection { inner, opened })
+        Ok(RawConnection { inner, logged_in })
     }
 
     /// False if a request has failed, the broker has closed it, or its SASL session ends soon.
     pub fn is_usable(&self) -> bool {
-        let is_young = |lifetime: Duration| self.opened.elapsed() < lifetime / 5 * 4;
-        !self.inner.is_broken
-            && self.inner.session_lifetime.is_none_or(is_young)
-            && self.inner.is_quiet()
+        !self.inner.is_broken && !self.is_expiring() && self.inner.is_quiet()
+    }
+
+    fn is_expiring(&self) -> bool {
+        self.inner.session_lifetime.is_some_and(|all| self.logged_in.elapsed() >= all / 5 * 4)
+    }
+
+    /// Authenticates again if its SASL session ends soon (KIP-368). It is unusable if that fails.
+    pub fn renew(&mut self, security: &Security) {
+        if self.is_expiring() && !self.inner.is_broken && self.inner.is_quiet() {
+            self.logged_in = Instant::now();
+            self.inner.is_broken = security.authenticate(&mut self.inner).is_err();
+        }
     }
 
     /// The broker's versions of an API.
