@@ -14,6 +14,7 @@ mod record;
 pub(crate) mod replica_set;
 pub mod rows;
 pub(crate) mod scan;
+pub mod source_versions;
 pub mod store_status;
 
 pub(crate) use backoff::Backoff;
