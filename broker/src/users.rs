@@ -83,6 +83,11 @@ impl Users {
         !self.methods.is_empty()
     }
 
+    /// Whether any listener has a mechanism for passwords.
+    pub fn accept_passwords(&self) -> bool {
+        self.methods.iter().any(|(_, mechanism)| *mechanism != Mechanism::Bearer)
+    }
+
     /// Whether the JAAS configuration has a SCRAM password for a user. It overrides a stored one.
     pub fn is_configured(&self, name: &str) -> bool {
         self.configured.iter().any(|configured| configured == name)

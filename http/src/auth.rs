@@ -17,9 +17,12 @@ use subtle::ConstantTimeEq;
 pub const TOKEN_MISSING: &str = "send the token: Authorization: Bearer ...";
 /// Why a request without credentials is refused.
 pub const FOREIGN_HOST: &str = "the Host must be 127.0.0.1 or localhost; other names need a token";
+const FOREIGN_SITE: &str = "requests from other sites are not allowed";
 const FOREIGN_ORIGIN: &str = "requests with an Origin header are not allowed";
 /// The header of the console's changes. No other site can send it without a CORS preflight.
 const CONSOLE_HEADER: &str = "x-sordini-console";
+/// Marks the requests of the console's page, as opposed to those of programs.
+pub const PAGE_HEADER: &str = "x-sordini-page";
 
 /// Rejects a non-loopback address without a token. `harm` is what an intruder could do.
 pub fn check(http: SocketAddr, token: Option<&str>, harm: &str, remedy: &str) -> Result<()> {
@@ -66,7 +69,7 @@ pub fn check_site(request: &Parts, root: &str) -> Result<(), ApiError> {
         _ if matches!(site, Some("cross-site" | "same-site"))
             && (!is_safe || root == "consumers") =>
         {
-            "requests from other sites are not allowed"
+            FOREIGN_SITE
         }
         _ if root == "console" && !is_safe && text(CONSOLE_HEADER).is_none() => {
             "a change through the console's API needs the header X-Sordini-Console"
@@ -76,7 +79,22 @@ pub fn check_site(request: &Parts, root: &str) -> Result<(), ApiError> {
     Err(ApiError::new(403, why))
 }
 
+/// Refuses even a link from another site, with which a browser sends its session's cookie.
+pub fn require_own_site(headers: &HeaderMap) -> Result<(), ApiError> {
+    match headers.get("sec-fetch-site").map(|site| site.as_bytes()) {
+        None | Some(b"same-origin" | b"none") => Ok(()),
+        Some(_) => Err(ApiError::new(403, FOREIGN_SITE)),
+    }
+}
+
+/// Whether a browser will show the response as a page.
+pub fn is_navigation(headers: &HeaderMap) -> bool {
+    let accept = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
+    accept.is_some_and(|accept| accept.contains("text/html"))
+}
+
 /// The contents of an `Authorization` header.
+#[derive(Clone)]
 pub struct Presented {
     /// `None` for a Bearer token.
     user: Option<Vec<u8>>,
@@ -94,6 +112,11 @@ impl Presented {
         let pair = pair.filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
         let colon = pair.iter().position(|byte| *byte == b':')?;
         Some(Presented { user: Some(pair[..colon].into()), secret: pair[colon + 1..].into() })
+    }
+
+    /// A Bearer token.
+    pub fn bearer(token: String) -> Presented {
+        Presented { user: None, secret: token.into() }
     }
 
     /// Whether it is this token, which may be the password of any user name.

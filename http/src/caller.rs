@@ -35,6 +35,7 @@ pub struct Caller {
     clients: Arc<Clients>,
     /// `None` for the server's own work.
     trace: Option<Arc<Trace>>,
+    has_session: bool,
 }
 
 #[derive(Clone)]
@@ -50,22 +51,37 @@ enum Role {
 impl Caller {
     /// A caller to whom no ACL applies.
     pub fn operator(clients: &Arc<Clients>) -> Caller {
-        Caller { role: Role::Operator, clients: clients.clone(), trace: None }
+        Caller { role: Role::Operator, clients: clients.clone(), trace: None, has_session: false }
     }
 
     /// A [guest](Caller::is_guest).
     pub fn guest(clients: &Arc<Clients>) -> Caller {
-        Caller { role: Role::Guest, clients: clients.clone(), trace: None }
+        Caller { role: Role::Guest, clients: clients.clone(), trace: None, has_session: false }
     }
 
     /// One of the broker's users.
     pub fn user(clients: &Arc<Clients>, key: LoginKey, user: Arc<User>) -> Caller {
-        Caller { role: Role::User(key, user), clients: clients.clone(), trace: None }
+        Caller {
+            role: Role::User(key, user),
+            clients: clients.clone(),
+            trace: None,
+            has_session: false,
+        }
     }
 
     /// The same caller, whose actions the audit log attributes to this request.
     pub fn traced(self, trace: Arc<Trace>) -> Caller {
         Caller { trace: Some(trace), ..self }
+    }
+
+    /// The same caller, identified by a console session's cookie.
+    pub fn with_session(self) -> Caller {
+        Caller { has_session: true, ..self }
+    }
+
+    /// Whether it has a console session, and so can sign out.
+    pub fn has_session(&self) -> bool {
+        self.has_session
     }
 
     /// Who it is in the audit log.

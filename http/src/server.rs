@@ -6,6 +6,7 @@
 //! | [`routes`] | admission of requests, and the service for each path |
 //! | [`body`] | reading and decompressing a request's body |
 //! | [`access`] | who a request comes from |
+//! | [`sign_in`] | the console's sessions, and single sign-on |
 //! | [`probes`] | `/health`, `/ready` and `/metrics` |
 //!
 //! That thread never blocks. Services do blocking work in a [`Lane`](crate::lane::Lane) each.
@@ -15,6 +16,7 @@ mod body;
 mod connections;
 mod probes;
 mod routes;
+mod sign_in;
 
 use crate::caller::{Caller, Clients};
 use crate::context::Context;
@@ -23,7 +25,9 @@ use crate::rest::Proxy;
 use access::Access;
 use anyhow::{Context as _, Result, ensure};
 use connections::Port;
+use sign_in::SignIn;
 use sordini_broker::Monitor;
+use sordini_broker::config::OidcSettings;
 use sordini_broker::process::raise_open_files_limit;
 use sordini_client::Security;
 use std::net::{SocketAddr, TcpListener};
@@ -101,6 +105,7 @@ pub struct HttpServer {
     address: SocketAddr,
     config: HttpConfig,
     allows_admin: bool,
+    oidc: Option<OidcSettings>,
     connections_max: usize,
 }
 
@@ -121,7 +126,14 @@ impl HttpServer {
         let (listener, address) = sordini_broker::listen(address, BACKLOG)
             .with_context(|| format!("cannot listen on {address} for --http"))?;
         let connections_max = connections_max(raise_open_files_limit(), config.rest);
-        Ok(HttpServer { address, listener, config, allows_admin: false, connections_max })
+        Ok(HttpServer {
+            address,
+            listener,
+            config,
+            allows_admin: false,
+            oidc: None,
+            connections_max,
+        })
     }
 
     /// Lets the console also configure and delete, and edit ACLs, users, quotas and schemas. This
@@ -129,6 +141,13 @@ impl HttpServer {
     #[must_use]
     pub fn allow_admin(mut self) -> HttpServer {
         (self.allows_admin, self.config.writes) = (true, true);
+        self
+    }
+
+    /// Lets users sign in to the console through an OpenID provider.
+    #[must_use]
+    pub fn with_oidc(mut self, settings: OidcSettings) -> HttpServer {
+        self.oidc = Some(settings);
         self
     }
 
@@ -152,7 +171,7 @@ impl HttpServer {
     /// The registry, and callers who are not users, connect to other nodes with `security`.
     pub fn serve(self, monitor: Monitor, security: Security) -> Result<Serving> {
         let clients = Arc::new(Clients::new(&monitor, security, self.clients_max()));
-        let HttpServer { listener, address, config, allows_admin, connections_max } = self;
+        let HttpServer { listener, address, config, allows_admin, oidc, connections_max } = self;
         let has_login = config.token.is_some() || monitor.users.exist();
         require_login(&config, monitor.is_secured && !has_login)?;
         let is_tls = monitor.certificates.http().is_some();
@@ -164,6 +183,7 @@ impl HttpServer {
         }
         let port = Port::new(connections_max, monitor.certificates.clone());
         let access = Arc::new(Access::new(&config, address, &monitor, clients.clone()));
+        let sign_in = Arc::new(SignIn::new(access.clone(), oidc)?);
         let (closings, to_close) = mpsc::unbounded_channel();
         let hook = closings.clone();
         monitor.before_shutdown(move |delay| drop(hook.send(delay)));
@@ -181,11 +201,11 @@ impl HttpServer {
         let work = move || {
             crate::os::nice_thread(NICENESS);
             runtime.block_on(async {
-                let (router, proxy) = routes::router(context, access.clone());
+                let (router, proxy) = routes::router(context, access, sign_in.clone());
                 tokio::spawn(close_consumers(proxy, to_close));
                 tokio::select! {
                     () = port.accept(listener, router) => {}
-                    () = sweep(&access, &clients) => {}
+                    () = sweep(&sign_in, &clients) => {}
                     _ = stopped => {}
                 }
             });
@@ -267,10 +287,10 @@ async fn close_consumers(
     }
 }
 
-async fn sweep(access: &Access, clients: &Clients) {
+async fn sweep(sign_in: &SignIn, clients: &Clients) {
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;
-        access.sweep();
+        sign_in.sweep();
         clients.sweep();
     }
 }

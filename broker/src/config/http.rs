@@ -1,5 +1,6 @@
 //! The `http.*` keys. The broker only reads them; the program that runs it opens the port.
 
+use super::oidc::OidcSettings;
 use super::ports::Port;
 use super::properties::{Blame, ConfigError, Keys};
 use crate::certificates::HTTP;
@@ -31,6 +32,8 @@ pub struct HttpSettings {
     pub token: Option<String>,
     /// `http.metrics.token`.
     pub metrics_token: Option<String>,
+    /// `http.oidc.*`.
+    pub oidc: Option<OidcSettings>,
     /// Whether the broker has users who can log in.
     pub has_users: bool,
     /// Whether the broker has an authorizer, or authenticates on all its listeners.
@@ -65,6 +68,7 @@ impl HttpSettings {
             rest: is_on(keys, Self::REST),
             token: keys.get(Self::TOKEN).cloned(),
             metrics_token: keys.get(Self::METRICS_TOKEN).cloned(),
+            oidc: OidcSettings::new(keys),
             has_users,
             is_secured,
         }

@@ -5,6 +5,7 @@ mod http;
 mod jaas_file;
 pub(crate) mod listeners;
 pub(crate) mod membership;
+mod oidc;
 pub(crate) mod peers;
 mod plugin_keys;
 mod ports;
@@ -16,6 +17,7 @@ mod spelling;
 
 pub use http::HttpSettings;
 pub(crate) use membership::Membership;
+pub use oidc::OidcSettings;
 pub use peers::Peers;
 pub use ports::Port;
 pub(crate) use properties::Properties;

@@ -5,13 +5,14 @@ use super::listeners::{self, Listener};
 use super::membership::{self, JOIN, Join, Membership, SERVERS, VOTERS, list};
 use super::ports::{self, Port};
 use super::properties::{Blame, ConfigError, Keys, Overrides};
-use super::protocols;
+use super::{oidc, protocols};
 use crate::certificates::{Certificates, HTTP, PEERS, PeerTls};
 use crate::store;
 use crate::{network_threads, resolve, users};
 use anyhow::{Context, Result, anyhow, ensure};
 use rustls::pki_types::ServerName;
 use sordini_client::{Address, error_chain};
+use sordini_core::auth::accounts::Mechanism;
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::listener::{Protocol, own_key};
 use sordini_core::config::table;
@@ -317,6 +318,8 @@ impl Settings {
         if let Some(http) = self.http(&config, &certificates) {
             ports::distinct(&[self.ports(), vec![http.port()]].concat())
                 .blame(HttpSettings::ADDRESS)?;
+            let methods = users::methods(&config, &certificates);
+            oidc::check(&self.given, methods.iter().any(|(_, one)| *one == Mechanism::Bearer))?;
         }
         Ok((config, certificates))
     }

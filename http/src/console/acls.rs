@@ -1,7 +1,8 @@
 //! The cluster's ACLs.
 
-use super::listing::SortedQuery;
+use super::listing::{ListQuery, Sort, SortedQuery, check_name};
 use super::survey::{Survey, refusal};
+use super::topics::DetailQuery;
 use crate::caller::{CLUSTER, Kind, Operation};
 use crate::error::ApiError;
 use serde_json::{Value, json};
@@ -14,15 +15,31 @@ use sordini_wire::message::describe_acls::{
 const ANY: i8 = 1;
 const PREFIXED: i8 = 4;
 const ALLOW: i8 = 3;
+/// The pattern filter for all entries that cover a name: literal, prefixed and `*`.
+const MATCH: i8 = 2;
 
 /// A page of the ACLs whose principal or resource passes the filter.
 pub fn list(survey: &Survey, sorted: &SortedQuery) -> Result<Value, ApiError> {
-    let query = sorted.list();
+    select(survey, None, &sorted.list(), &sorted.sort)
+}
+
+/// A page of the ACLs that apply to a topic.
+pub fn of_topic(survey: &Survey, query: DetailQuery) -> Result<Value, ApiError> {
+    check_name(&query.name)?;
+    select(survey, Some(query.name.as_str()), &ListQuery::new("", query.page), &query.sort)
+}
+
+fn select(
+    survey: &Survey,
+    topic: Option<&str>,
+    query: &ListQuery,
+    sort: &Sort,
+) -> Result<Value, ApiError> {
     survey.caller.require_login("list ACLs")?;
     let request = DescribeAclsRequest {
-        resource_type_filter: ANY,
-        resource_name_filter: None,
-        pattern_type_filter: ANY,
+        resource_type_filter: if topic.is_some() { Kind::Topic as i8 } else { ANY },
+        resource_name_filter: topic.map(Into::into),
+        pattern_type_filter: if topic.is_some() { MATCH } else { ANY },
         principal_filter: None,
         host_filter: None,
         operation: ANY,
@@ -49,7 +66,7 @@ pub fn list(survey: &Survey, sorted: &SortedQuery) -> Result<Value, ApiError> {
             "name": &*on.resource_name, "prefixed": on.pattern_type == PREFIXED,
         })
     };
-    sorted.sort.apply(&mut all, &["principal", "operation", "kind", "name", "host"], row)?;
+    sort.apply(&mut all, &["principal", "operation", "kind", "name", "host"], row)?;
     let (page, paging) = query.cut(&all);
     let rows = page.iter().map(row);
     let may_edit =

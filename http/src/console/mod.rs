@@ -3,6 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`assets`] | the files of the page |
+//! | [`session`] | who the caller is, and which views to offer |
 //! | [`survey`] | Kafka calls to all nodes as the caller, with notes on what is missing |
 //! | [`partitions`], [`log_dirs`], [`position`], [`listing`], [`mod@format`] | what views share |
 //! | [`cluster`], [`broker`], [`reassignments`], [`rates`] | the views of the cluster |
@@ -31,6 +32,7 @@ mod position;
 mod rates;
 mod reassignments;
 mod records;
+mod session;
 mod status;
 mod survey;
 mod topics;
@@ -45,6 +47,7 @@ use crate::lane::Lane;
 use crate::registry::Registry;
 use crate::request::{ApiRequest, ApiResponse};
 use axum::http::Method;
+use axum::http::request::Parts;
 use groups::history::History;
 use rates::Rates;
 use serde_json::{Value, json};
@@ -90,12 +93,15 @@ impl Console {
 
     /// Handles a request.
     pub async fn handle(self: &Arc<Console>, request: ApiRequest) -> Result<ApiResponse, ApiError> {
-        let asset = |name| assets::find(name).ok_or_else(|| request.unknown());
         match (&request.method, &*request.segments_as_str()) {
             (&Method::GET, [""]) if wants_json(&request) => Ok(json!({}).into()),
-            (&Method::GET, [""]) => asset("index.html"),
-            (&Method::GET, ["console", "page", name]) => asset(name),
-            (&Method::GET, ["console", "session"]) => Ok(self.session(&request).into()),
+            (&Method::GET, [""]) => assets::find("index.html").ok_or_else(|| request.unknown()),
+            (&Method::GET, ["console", "audit"]) => {
+                self.run(&self.scans, request, |console, survey, request| {
+                    records::audit::events(survey, console.registry.store(), request.parameters()?)
+                })
+                .await
+            }
             (&Method::GET, ["console", "cluster"]) => self.overview(request).await,
             (&Method::GET, ["console", "records"]) => {
                 self.require_messages(&request)?;
@@ -147,6 +153,7 @@ impl Console {
 
     fn view(&self, survey: &Survey, request: &ApiRequest) -> Result<Value, ApiError> {
         match &*request.path[1] {
+            "session" => session::describe(survey),
             "topics" => topics::list(survey, &self.rates, &request.parameters()?),
             "topic" => topics::detail(survey, &request.parameters()?),
             "topic-rights" => topics::rights(survey, &request.parameters()?),
@@ -164,6 +171,7 @@ impl Console {
             "balance" => balance::view(survey, &request.parameters()?),
             "mirrors" => mirrors::view(survey, &request.parameters()?),
             "acls" => acls::list(survey, &request.parameters()?),
+            "topic-acls" => acls::of_topic(survey, request.parameters()?),
             "users" => admin::users::list(survey, &request.parameters()?),
             "quotas" => admin::quotas::list(survey, &request.parameters()?),
             "delete-records-preview" => {
@@ -220,15 +228,6 @@ impl Console {
         request.caller.require_login("make changes")
     }
 
-    fn session(&self, request: &ApiRequest) -> Value {
-        json!({
-            "user": request.caller.name(), "guest": request.caller.is_guest(),
-            "messages": self.context.messages, "writes": self.context.writes,
-            "admin": self.context.admin && !request.caller.is_guest(),
-            "node": self.context.monitor.local.node, "version": env!("CARGO_PKG_VERSION"),
-        })
-    }
-
     async fn overview(self: &Arc<Console>, request: ApiRequest) -> Result<ApiResponse, ApiError> {
         let turn = self.reporting.lock().await;
         let report = self.context.monitor.reports.request(false).await;
@@ -267,6 +266,17 @@ impl Console {
             Ok(ApiResponse::Text(records.to_string()))
         });
         records.await
+    }
+}
+
+/// The file of the page that a request asks for. It needs no credentials, since it holds no data,
+/// and has the sign-in form. Programs that probe `/` are still challenged.
+pub fn public_file(head: &Parts, path: &[String]) -> Option<ApiResponse> {
+    let is_read = [Method::GET, Method::HEAD].contains(&head.method);
+    match Vec::from_iter(path.iter().map(String::as_str))[..] {
+        [""] if is_read && crate::auth::is_navigation(&head.headers) => assets::find("index.html"),
+        ["console", "page", name] if is_read => assets::find(name),
+        _ => None,
     }
 }
 

@@ -7,6 +7,7 @@ use crate::context::await_start;
 use crate::error::ApiError;
 use crate::lane::Lane;
 use axum::http::HeaderMap;
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use sordini_broker::Monitor;
 use sordini_broker::audit::AuditLog;
@@ -85,20 +86,47 @@ impl Access {
     /// The sender of a request from `peer`.
     pub async fn caller(&self, headers: &HeaderMap, peer: IpAddr) -> Result<Caller, ApiError> {
         match Presented::of(headers) {
-            Some(presented) if presented.is(&self.token) => Ok(Caller::operator(&self.clients)),
-            Some(presented) if presented.is(&self.metrics_token) => {
-                Err(ApiError::new(FORBIDDEN, "the metrics token is valid only for /metrics"))
-            }
             // Where anonymous callers may do everything, credentials make no difference.
-            Some(presented) if self.users.exist() && (self.is_secured || !self.is_open()) => {
-                self.log_in(presented, peer).await
+            Some(presented)
+                if !self.is_open()
+                    || presented.is(&self.metrics_token)
+                    || self.is_secured && self.users.exist() =>
+            {
+                self.verify(presented, peer).await
             }
-            Some(_) if !self.is_open() => Err(self.refuse_login(peer, "the token is wrong")),
             None if !self.is_open() => Err(self.challenge()),
             _ if !auth::is_loopback_host(headers) => Err(ApiError::new(403, auth::FOREIGN_HOST)),
             _ if self.is_secured => Ok(Caller::guest(&self.clients)),
             _ => Ok(Caller::operator(&self.clients)),
         }
+    }
+
+    /// The owner of credentials. Wrong ones get 401.
+    pub async fn verify(&self, presented: Presented, peer: IpAddr) -> Result<Caller, ApiError> {
+        if presented.is(&self.token) {
+            Ok(Caller::operator(&self.clients))
+        } else if presented.is(&self.metrics_token) {
+            Err(ApiError::new(FORBIDDEN, "the metrics token is valid only for /metrics"))
+        } else if self.users.exist() {
+            self.log_in(presented, peer).await
+        } else {
+            Err(self.refuse_login(peer, "the token is wrong"))
+        }
+    }
+
+    /// Why the broker refuses an identity provider's token.
+    pub async fn token_refusal(&self, token: String) -> Result<&'static str, ApiError> {
+        let users = self.users.clone();
+        let cause = self.new_logins.run(move || Ok(users.token_refusal(&token)?)).await?;
+        Ok(cause.unwrap_or("the audit log has the cause"))
+    }
+
+    /// What the sign-in page can offer, apart from single sign-on.
+    pub fn methods(&self, headers: &HeaderMap) -> Value {
+        json!({
+            "password": self.users.accept_passwords(), "token": self.token.is_some(),
+            "guest": self.is_open() && auth::is_loopback_host(headers),
+        })
     }
 
     /// The response to missing or wrong credentials.

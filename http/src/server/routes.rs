@@ -4,6 +4,7 @@ use super::access::Access;
 use super::body::Bodies;
 use super::connections::{Admission, Peer};
 use super::probes::{self, SCRAPES_MAX, Scraper};
+use super::sign_in::SignIn;
 use crate::audit::Trace;
 use crate::auth;
 use crate::caller::{CLUSTER, Caller, Kind, Operation};
@@ -18,7 +19,7 @@ use crate::warnings::WarningLog;
 use axum::Router;
 use axum::extract::{Extension, Request, State};
 use axum::http::request::Parts;
-use axum::http::{Method, header};
+use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use std::sync::Arc;
@@ -33,6 +34,7 @@ const SCRAPE_LOGINS_MAX: usize = SCRAPES_MAX / 2;
 struct App {
     context: Context,
     access: Arc<Access>,
+    sign_in: Arc<SignIn>,
     requests: Arc<Semaphore>,
     scrapes: Arc<Semaphore>,
     scrape_logins: Arc<Semaphore>,
@@ -57,11 +59,16 @@ impl App {
 type Shared = State<Arc<App>>;
 
 /// All routes, and the REST proxy if it is enabled. Must be called on the server's runtime.
-pub fn router(context: Context, access: Arc<Access>) -> (Router, Option<Arc<Proxy>>) {
+pub fn router(
+    context: Context,
+    access: Arc<Access>,
+    sign_in: Arc<SignIn>,
+) -> (Router, Option<Arc<Proxy>>) {
     let registry = Registry::new(&context);
     let proxy = context.rest.then(|| Proxy::new(&context, registry.store()));
     let app = App {
         access,
+        sign_in,
         requests: Arc::new(Semaphore::new(context.connections_max - RESERVED_CONNECTIONS)),
         scrapes: Arc::new(Semaphore::new(SCRAPES_MAX)),
         scrape_logins: Arc::new(Semaphore::new(SCRAPE_LOGINS_MAX)),
@@ -130,9 +137,16 @@ async fn dispatch(
         true => registry::negotiate(accept.unwrap_or_default()).unwrap_or(registry::KIND),
         false => "application/json",
     };
-    Ok(serve(&app, peer, path, request)
+    let is_from_page = request.headers().contains_key(auth::PAGE_HEADER);
+    let mut response = serve(&app, peer, path, request)
         .await
-        .unwrap_or_else(|error| ([(header::CONTENT_TYPE, error_kind)], error).into_response()))
+        .unwrap_or_else(|error| ([(header::CONTENT_TYPE, error_kind)], error).into_response());
+    if is_from_page && response.status() == StatusCode::UNAUTHORIZED {
+        // A Basic challenge would open the browser's password box over the sign-in page.
+        let scheme = HeaderValue::from_static("Bearer realm=\"sordini\"");
+        response.headers_mut().insert(header::WWW_AUTHENTICATE, scheme);
+    }
+    Ok(response)
 }
 
 async fn serve(
@@ -147,7 +161,18 @@ async fn serve(
     let refuse = |error: &ApiError| trace.report_error(String::new(), error);
     auth::check_site(&head, &root).inspect_err(refuse)?;
     let admission = Admission::to(&app.requests).ok_or_else(overloaded)?;
-    let caller = app.access.caller(&head.headers, peer.ip).await.inspect_err(refuse)?;
+    if let Some(file) = console::public_file(&head, &path) {
+        // It holds no admission, which anonymous slow readers could otherwise use up.
+        return Ok(file.into_http(console::KIND, &app.context.unsent));
+    }
+    if root == "console"
+        && let [_, name] = &path[..]
+        && let Some(response) =
+            app.sign_in.handle(&head, name, peer, &trace).await.inspect_err(refuse)?
+    {
+        return Ok((Extension(admission), response).into_response());
+    }
+    let caller = app.sign_in.caller(&head, &root, peer).await.inspect_err(refuse)?;
     let (principal, caller) = (caller.principal(), caller.traced(trace.clone()));
     let response = route(app, peer, path, (head, body), caller).await;
     let response = response.inspect_err(|error| trace.report_error(principal, error))?;

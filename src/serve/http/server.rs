@@ -33,7 +33,10 @@ pub fn check(settings: &HttpSettings) -> Result<(SocketAddr, HttpConfig)> {
 /// Binds the port of `sordini serve`.
 pub fn bind(settings: &HttpSettings) -> Result<HttpServer> {
     let (address, config) = check(settings)?;
-    let server = HttpServer::bind(address, config)?;
+    let mut server = HttpServer::bind(address, config)?;
+    if let Some(oidc) = &settings.oidc {
+        server = server.with_oidc(oidc.clone());
+    }
     Ok(if settings.admin { server.allow_admin() } else { server })
 }
 

@@ -44,21 +44,44 @@ const COLUMNS = [
 
 /** @param {import("./route.js").Route} route */
 export function aclsView(route) {
+  const actions = el("span");
+  const region = aclList(route, actions);
+  return [heading("ACLs", actions), filterForm(route, "Principal or resource"), region];
+}
+
+/**
+ * The entries that cover a topic.
+ * @param {import("./route.js").Route} route
+ * @param {string} topic
+ */
+export function topicAcls(route, topic) {
+  const actions = el("nav", { class: "row" });
+  const rules = "These match by name, prefix or *. A deny overrides every allow, except for " +
+    "super users, who need no ACL.";
+  return [aclList(route, actions, topic), actions, note(rules)];
+}
+
+/**
+ * @param {import("./route.js").Route} route
+ * @param {HTMLElement} actions gets the button that adds ACLs
+ * @param {string} [topic]
+ */
+function aclList(route, actions, topic = undefined) {
   const { filter, page, sort } = route.query;
   /** @type {Kind[]} */
   let kinds = [];
-  const actions = el("span");
+  const path = topic === undefined ? "console/acls" : "console/topic-acls";
   /** @type {() => Promise<Listing>} */
-  const load = () => get("console/acls", { filter, page, sort }, route.signal);
+  const load = () => get(path, { name: topic, filter, page, sort }, route.signal);
   /** @param {Acl} acl */
   const remove = (acl) => button("Delete", () => deleteAcl(acl), { class: "danger" });
-  const region = live(route, load, (all) => {
+  return live(route, load, (all) => {
     kinds = all.kinds;
     if (all.may_edit !== actions.hasChildNodes()) {
-      fill(actions, all.may_edit && button("Add ACLs", () => addAcls(kinds)));
+      fill(actions, all.may_edit && button("Add ACLs", () => addAcls(kinds, topic)));
     }
     const columns = [...COLUMNS, ...actionColumn(all.may_edit, remove)];
-    const empty = filter ? "No ACL matches." : "There are no ACLs.";
+    const empty = filter || topic ? "No ACL matches." : "There are no ACLs.";
     return [
       all.enforced
         ? table("ACLs", all.acls, columns, empty, route)
@@ -66,7 +89,6 @@ export function aclsView(route) {
       pager(route, all.paging),
     ];
   });
-  return [heading("ACLs", actions), filterForm(route, "Principal or resource"), region];
 }
 
 /** @param {Change} change */
@@ -81,10 +103,13 @@ function describe(change) {
   ]);
 }
 
-/** @param {Kind[]} kinds */
-function addAcls(kinds) {
-  const kind = select("kind", kinds.map((one) => [one.kind, one.kind]));
-  const name = input("name", "", { required: true, placeholder: "a name, or * for all" });
+/**
+ * @param {Kind[]} kinds
+ * @param {string} [topic] the resource to begin with
+ */
+function addAcls(kinds, topic) {
+  const kind = select("kind", kinds.map((one) => [one.kind, one.kind]), "topic");
+  const name = input("name", topic, { required: true, placeholder: "a name, or * for all" });
   const pattern = select("pattern", [["literal", "This name"], ["prefixed", "This prefix"]]);
   const [resource, matching] = [field("Resource", name), field("Match", pattern)];
   const boxes = el("fieldset", { class: "row" });
@@ -101,7 +126,7 @@ function addAcls(kinds) {
   kind.addEventListener("change", update);
   update();
   const fields = [
-    field("User", input("user", "", { required: true, placeholder: "a name, or * for all" })),
+    field("User", input("user", "", { required: true, placeholder: "a name, Group:NAME, or *" })),
     field("Permission", select("permission", [["allow", "Allow"], ["deny", "Deny"]])),
     field("Type", kind),
     resource,
@@ -111,7 +136,7 @@ function addAcls(kinds) {
   ];
   changeDialog("Add ACLs", fields, async (value) => {
     const change = {
-      principal: `User:${value("user").replace(/^User:/, "")}`,
+      principal: /^(User|Group):/.test(value("user")) ? value("user") : `User:${value("user")}`,
       host: value("host"),
       allows: value("permission") === "allow",
       operations: offered().filter((word) => value(`may ${word}`)),

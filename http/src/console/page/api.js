@@ -6,15 +6,24 @@ import { queryString } from "./route.js";
 /** @typedef {{value: Long | null, unknown: number}} Total A sum, and its unknown terms. */
 /** @typedef {{page: number, pages: number, total: number}} Paging */
 /**
+ * To describe the cluster, list ACLs and users, read the cluster's configs, and read audit events.
+ * @typedef {"cluster" | "access" | "configs" | "audit"} Right
+ */
+/**
  * @typedef {object} Session
  * @property {string | null} user
  * @property {boolean} guest
+ * @property {boolean} signed_in whether it has a cookie, and so can sign out
+ * @property {Record<Right, boolean>} may
  * @property {boolean} messages
  * @property {boolean} writes
  * @property {boolean} admin
  * @property {number} node
  * @property {string} version
  */
+
+/** The event after a response with status 401. */
+export const UNAUTHORIZED = "sordini-unauthorized";
 
 /** An error response, or status 0 if there was none. */
 export class ApiError extends Error {
@@ -31,15 +40,21 @@ export class ApiError extends Error {
 /**
  * @param {string} path
  * @param {RequestInit} options
+ * @param {Record<string, string>} more further headers
  */
-async function send(path, options) {
+export async function send(path, options, more = {}) {
+  // No other site can send the first. The second keeps the browser's password box closed.
+  const headers = { "X-Sordini-Console": "1", "X-Sordini-Page": "1", ...more };
   // Unlike the document's URL, this one has no credentials, which fetch would refuse.
   const url = new URL(path, location.origin + location.pathname);
-  const response = await fetch(url, options).catch(() => {
+  const response = await fetch(url, { ...options, headers }).catch(() => {
     const hint = options.method ? "; the change may or may not have been made" : "";
     throw new ApiError(0, `the node that serves this page does not respond${hint}`);
   });
   const body = await response.json().catch(() => null);
+  if (response.status === 401) {
+    dispatchEvent(new Event(UNAUTHORIZED));
+  }
   if (!response.ok || body === null) {
     throw new ApiError(response.status, body?.message ?? `HTTP status ${response.status}`);
   }
@@ -58,7 +73,7 @@ export function get(path, query = {}, signal = undefined) {
 }
 
 /**
- * Makes a change. No other site can send the header.
+ * Makes a change.
  * @template T
  * @param {string} path
  * @param {object} body
@@ -66,8 +81,7 @@ export function get(path, query = {}, signal = undefined) {
  * @returns {Promise<T>}
  */
 export function post(path, body, method = "POST") {
-  const headers = { "Content-Type": "application/json", "X-Sordini-Console": "1" };
-  return send(path, { method, headers, body: JSON.stringify(body) });
+  return send(path, { method, body: JSON.stringify(body) }, { "Content-Type": "application/json" });
 }
 
 /**

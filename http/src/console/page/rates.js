@@ -1,6 +1,6 @@
 // The rates of bytes and records of the cluster, a broker or a topic.
 
-import { ApiError, get } from "./api.js";
+import { get } from "./api.js";
 import { ceiling, lineChart } from "./chart.js";
 import { el } from "./dom.js";
 import { UNKNOWN, bytes, sentence } from "./format.js";
@@ -52,12 +52,13 @@ export const RATE_COLUMNS = [
  * @returns {Promise<History | string>}
  */
 export async function loadRates(route, query = {}) {
+  if (!route.session.may.cluster) {
+    return "Rates need the Describe ACL on the cluster.";
+  }
   try {
     return await get("console/rates", query, route.signal);
   } catch (error) {
-    const isDenied = error instanceof ApiError && error.status === 403;
-    const why = error instanceof Error ? error.message : String(error);
-    return isDenied ? "Rates need the Describe ACL on the cluster." : sentence(why);
+    return sentence(error instanceof Error ? error.message : String(error));
   }
 }
 

@@ -114,13 +114,17 @@ function columnHeading([label, , kind, first], route) {
  * @param {Route} route whose path has the kind, the name and the tab
  * @param {string} kind
  * @param {[string, string, (route: Route, name: string) => Child[]][]} all path, label and content
+ * @param {Promise<Record<string, boolean>>} [allowed] is false for the paths of tabs to remove
  */
-export function tabs(route, kind, all) {
+export function tabs(route, kind, all, allowed = undefined) {
   const [root = "", name = "", tab = ""] = route.path;
   const links = all.map(([key, label]) => {
     const path = key ? [root, name, key] : [root, name];
     return el("a", { href: href(path), "aria-current": String(key === tab) }, label);
   });
+  allowed?.then((may) =>
+    all.forEach(([key], at) => may[key] === false && key !== tab && links[at]?.remove()),
+  );
   const content = all.find(([key]) => key === tab)?.[2](route, name);
   return [
     el("nav", { class: "tabs", "aria-label": kind }, links),
@@ -246,11 +250,9 @@ export function missing(notes = []) {
   return notes.length > 0 && el("div", { class: "notice warning", role: "status" }, title, list);
 }
 
-/** A link that asks for credentials. Its redirect keeps the fragment, and so the view. */
+/** A link to the sign-in page, which returns to the current view. */
 export function signIn() {
-  const login = el("a", { href: "login" }, "Sign in");
-  login.addEventListener("click", () => (login.href = `login${location.hash}`));
-  return login;
+  return link(["sign-in"], "Sign in");
 }
 
 /**

@@ -3,6 +3,7 @@
 //! The server keeps nothing between requests. Each does a bounded amount of work and returns a
 //! cursor with a position for each partition; paging, searching and tailing all continue from it.
 
+pub mod audit;
 mod compare;
 pub mod download;
 mod field;
@@ -50,7 +51,7 @@ enum Order {
 }
 
 /// The query of `console/records`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RecordsQuery {
     topic: String,
@@ -73,6 +74,9 @@ pub struct RecordsQuery {
     value_format: Option<Format>,
     /// With 1, far more of the record is shown.
     limit: Option<usize>,
+    /// Whether each record is shown like a single one.
+    #[serde(skip)]
+    is_whole: bool,
 }
 
 /// One page.
@@ -92,7 +96,8 @@ pub fn read(survey: &Survey, store: &Store, query: &RecordsQuery) -> Result<Valu
     let is_search = !query.search.is_empty() || !conditions.is_empty();
     let count = streams.len().max(1);
     let share = BUFFERS_BYTES / count;
-    let shown_bytes = if limit == 1 { WHOLE_BYTES.min(share) } else { PREVIEW_BYTES };
+    let shown_bytes =
+        if limit == 1 || query.is_whole { WHOLE_BYTES.min(share) } else { PREVIEW_BYTES };
     let formats = [query.key_format, query.value_format];
     let plan = Plan {
         is_backward: query.order == Order::Newest,
