@@ -8,6 +8,7 @@ use crate::error::ApiError;
 use anyhow::{Result, ensure};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use sordini_broker::audit::Outcome;
 use sordini_client::consumer::Isolation;
 use sordini_client::{Connection, Consumer, ConsumerConfig, ErrorCode, TopicPartition, error_code};
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,6 +65,8 @@ pub fn read(survey: &Survey, query: &DownloadQuery) -> Result<Value, ApiError> {
         });
         fetched.map_err(refusal)?;
     }
+    let detail = format!("exported records: {}", all.lines.values().flatten().count());
+    survey.caller.audit(Outcome::Accepted, format!("topic:{}", topic.name), detail);
     Ok(json!({ "lines": all.lines }))
 }
 
