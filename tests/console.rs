@@ -2,9 +2,11 @@
 
 mod admin;
 mod groups;
+mod jar;
 mod load;
 mod nodes;
 mod records;
+mod sign_in;
 mod values;
 
 use crate::broker::Broker;
@@ -118,8 +120,11 @@ fn users_and_guests_see_and_do_only_what_they_may() {
     assert!(topics["missing"].to_string().contains("Describe ACL on the cluster"), "{topics}");
     let groups = alice.when("groups", |body| body["groups"][0]["lag"]["value"] == "18");
     assert_eq!(column(&groups["groups"], "name"), json!(["billing"]));
-    for (visitor, lag) in [(&admin, "36"), (&alice, "18")] {
-        visitor.when("group-history?name=billing", |body| body["points"][0]["lag"] == lag);
+    assert_eq!(groups["groups"][0]["lag"]["unknown"], 1, "the lag in salaries is hidden");
+    for (visitor, lag, is_exact) in [(&admin, "36", true), (&alice, "18", false)] {
+        visitor.when("group-history?name=billing", |body| {
+            body["points"][0]["at_least"] == lag && body["points"][0]["lag"].is_string() == is_exact
+        });
     }
     for route in ["cluster", "group?name=billing", "groups?topic=salaries"] {
         let body = alice.when(route, |_| true).to_string();
@@ -131,6 +136,8 @@ fn users_and_guests_see_and_do_only_what_they_may() {
     assert_eq!([&admin, &alice].map(hidden), [json!(0), Value::Null]);
     nodes.ok("acl add bob describe --cluster", "");
     bob.when("cluster", |body| body["hidden_topics"] == 2);
+    bob.when("broker?node=1", |body| body["bytes"]["unknown"] == 1);
+    bob.when("reassignments", |body| body["missing"].to_string().contains("ACLs hide"));
     nodes.ok("acl delete bob describe --cluster", "");
     bob.when("cluster", |body| body["hidden_topics"].is_null());
 

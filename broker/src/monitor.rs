@@ -9,6 +9,7 @@ use crate::report::ReportChannel;
 use crate::server::Setup;
 use crate::users::Users;
 use sordini_client::LocalBroker;
+use sordini_client::admin::mirror::Phase;
 use sordini_core::config::listener::Protocol;
 use sordini_core::seam::ListenerId;
 use sordini_net::LoopWaker;
@@ -78,6 +79,14 @@ impl Monitor {
         self.reports.inspect(move |shard, _| {
             let (_, entry) = shard.node().metadata().mirror_topic(&topic)?;
             entry.phase.is_copy().then(|| entry.mirror.clone())
+        })
+    }
+
+    /// For each topic, its phase if it is or was a copy or fenced. Blocks.
+    pub fn mirror_phases(&self, topics: Vec<String>) -> anyhow::Result<Vec<Option<Phase>>> {
+        self.reports.inspect(move |shard, _| {
+            let metadata = shard.node().metadata();
+            topics.iter().map(|name| metadata.mirror_topic(name).map(|(_, it)| it.phase)).collect()
         })
     }
 

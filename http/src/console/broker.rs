@@ -68,13 +68,14 @@ pub fn disk(survey: &Survey, query: &BrokerQuery) -> Result<Value, ApiError> {
     };
     let columns = ["topic", "partition", "replicas", "leaders", "out_of_sync", "bytes"];
     query.sort.apply(&mut rows, &columns, row)?;
+    let hidden = partitions::note_hidden(survey, "replicas")?.then_some(None);
     let (page, paging) = list.cut(&rows);
     Ok(json!({
         "path": directory.map(|directory| &directory.path),
         "cordoned": directory.map(|directory| directory.is_cordoned),
         "disk_free": long(directory.and_then(|directory| directory.free_bytes)),
         "disk_bytes": long(directory.and_then(|directory| directory.total_bytes)),
-        "bytes": Total::from_iter(all.map(size)).to_json(),
+        "bytes": Total::from_iter(all.map(size).chain(hidden)).to_json(),
         "rows": page.iter().map(row).collect::<Value>(), "paging": paging,
     }))
 }

@@ -6,7 +6,6 @@ use super::log_dirs::{self, Extra};
 use super::partitions::{self, Partition, Topic};
 use super::rates::Rates;
 use super::survey::Survey;
-use crate::caller::{Kind, Operation};
 use crate::error::ApiError;
 use anyhow::Result;
 use serde_json::{Value, json};
@@ -41,7 +40,7 @@ pub fn overview(
     conditions.insert(own.node_id, Some(own.cluster.condition));
     let registered = survey.or_note("Addresses", registered(survey)).unwrap_or_default();
     let is_privileged = survey.may_describe_cluster("Disks and the conditions of brokers")?;
-    let hidden = is_privileged.then(|| survey.or_note("Hidden topics", hidden_topics(survey)));
+    let hidden = is_privileged.then(|| survey.or_note("Hidden topics", partitions::hidden(survey)));
     let up = conditions.iter().filter(|(_, condition)| is_privileged && condition.is_some());
     let disks = survey.each("Disk figures", up.map(|(id, _)| (*id, ())).collect(), |link, ()| {
         log_dirs::describe(link, &[], Extra::Version)
@@ -95,19 +94,11 @@ pub fn overview(
         "brokers": brokers,
         "topics": count(|_| true), "internal_topics": count(|topic| topic.is_internal),
         "single_replica_topics": count(is_single).filter(|_| conditions.len() > 1),
-        "hidden_topics": hidden.flatten(),
+        "hidden_topics": hidden.flatten().map(|names| names.len()),
         "health": topics.is_some().then(|| partitions::health(all.clone())),
         "problems": troubled.iter().map(|(_, topic)| problem(topic)).collect::<Value>(),
         "paging": paging,
     }))
-}
-
-/// How many topics the caller may not describe. The totals lack their partitions.
-fn hidden_topics(survey: &Survey) -> Result<usize> {
-    let all = survey.privileged(|cluster| cluster.metadata(None, false))?.topics;
-    let names = Vec::from_iter(all.iter().filter_map(|topic| topic.name.as_deref()));
-    let allowed = survey.caller.may(Operation::Describe, Kind::Topic, &names)?;
-    Ok(allowed.into_iter().filter(|is_allowed| !is_allowed).count())
 }
 
 /// The rank of a topic's worst problem, if it has one; the lower the worse.

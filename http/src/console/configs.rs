@@ -10,6 +10,7 @@ use anyhow::{Context, Result};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sordini_client::check_code;
+use sordini_core::metadata::mirrors::is_local_key;
 use sordini_wire::message::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
 };
@@ -30,7 +31,12 @@ pub struct NodeQuery {
 
 /// The configs of a topic.
 pub fn of_topic(survey: &Survey, NameQuery { name }: &NameQuery) -> Result<Value, ApiError> {
-    let configs = of_named(survey, (Kind::Topic, TOPIC), name)?;
+    let mut configs = of_named(survey, (Kind::Topic, TOPIC), name)?;
+    if survey.caller.mirror_of(name)?.is_some() {
+        for row in configs.as_array_mut().into_iter().flatten() {
+            row["mirrored"] = json!(!row["name"].as_str().is_some_and(is_local_key));
+        }
+    }
     let may_edit = survey.may_administer(Operation::AlterConfigs, Kind::Topic, name)?;
     Ok(json!({ "configs": configs, "may_edit": may_edit }))
 }

@@ -2,6 +2,7 @@
 
 use super::listing::check_name;
 use super::survey::{Survey, TIMEOUT, refusal};
+use crate::caller::{Kind, Operation};
 use crate::error::ApiError;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -114,6 +115,28 @@ pub fn topics(survey: &Survey, names: Option<BTreeSet<Str>>) -> Result<Vec<Topic
     let mut all: Vec<Topic> = found.into_iter().filter_map(|one| convert(one).ok()).collect();
     all.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(all)
+}
+
+/// The topics that the caller may not describe, and that totals therefore lack. The names must not
+/// reach the caller.
+pub fn hidden(survey: &Survey) -> Result<BTreeSet<Str>> {
+    if survey.caller.name().is_none() {
+        return Ok(BTreeSet::new());
+    }
+    let all = survey.privileged(|cluster| cluster.metadata(None, false))?.topics;
+    let names = Vec::from_iter(all.iter().filter_map(|topic| topic.name.as_deref()));
+    let allowed = survey.caller.may(Operation::Describe, Kind::Topic, &names)?;
+    let denied = names.into_iter().zip(allowed).filter(|(_, is_allowed)| !is_allowed);
+    Ok(denied.map(|(name, _)| Str::from(name)).collect())
+}
+
+/// Whether ACLs hide topics from the caller. If so, notes that their `what` are missing.
+pub fn note_hidden(survey: &Survey, what: &str) -> Result<bool, ApiError> {
+    let is_partial = !hidden(survey).map_err(refusal)?.is_empty();
+    if is_partial {
+        survey.note(format!("ACLs hide some topics from you, so their {what} are missing."));
+    }
+    Ok(is_partial)
 }
 
 /// The nodes that lead partitions of an internal topic, with a note if `what` may be missing.

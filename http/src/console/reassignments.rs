@@ -60,6 +60,7 @@ impl Progress {
 pub fn list(survey: &Survey, query: &SortedQuery) -> Result<Value, ApiError> {
     survey.caller.require(Operation::Describe, Kind::Cluster, CLUSTER)?;
     let (list, mut topics) = (query.list(), partitions::topics(survey, None).map_err(refusal)?);
+    partitions::note_hidden(survey, "reassignments")?;
     partitions::add_reassignments(survey, &mut topics).map_err(refusal)?;
     topics.iter_mut().for_each(|topic| topic.partitions.retain(Partition::is_reassigning));
     topics.retain(|topic| !topic.partitions.is_empty() && list.matches(&topic.name));

@@ -5,13 +5,14 @@ use super::log_dirs::{self, Extra, Replica};
 use super::partitions::{self, Lookup, Numbers, Partition, Topic};
 use super::rates::Rates;
 use super::survey::{Survey, refusal};
-use crate::caller::{Kind, Operation};
+use crate::caller::{CLUSTER, Kind, Operation};
 use crate::error::ApiError;
 use anyhow::Result;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sordini_client::TopicPartition;
 use sordini_client::admin::describe_configs;
+use sordini_client::admin::mirror::Phase;
 use sordini_core::config::remote::REMOTE_ENABLE;
 use std::collections::BTreeMap;
 
@@ -119,7 +120,12 @@ pub fn list(survey: &Survey, rates: &Rates, query: &TopicsQuery) -> Result<Value
     query.sort.apply(&mut all, &[LOCAL_COLUMNS, LEADER_COLUMNS].concat(), |it| row(&early, it))?;
     let (page, paging) = list.cut(&all);
     let figures = if needs_all { early } else { Figures::of(survey, page)? };
-    let topics: Value = page.iter().map(|topic| row(&figures, topic)).collect();
+    let mut topics = Vec::from_iter(page.iter().map(|topic| row(&figures, topic)));
+    let names = page.iter().map(|topic| topic.name.to_string()).collect();
+    let phases = survey.or_note("Read-only marks", survey.context.monitor.mirror_phases(names));
+    for (row, phase) in topics.iter_mut().zip(phases.unwrap_or_default()) {
+        row["read_only"] = json!(phase.and_then(read_only));
+    }
     Ok(json!({ "topics": topics, "paging": paging, "hidden": matching - all.len() }))
 }
 
@@ -163,12 +169,28 @@ fn tiers(survey: &Survey, name: &str, page: &[Partition]) -> Result<Option<[Numb
     Ok(is_tiered.then(|| partitions::offsets(survey, page, lookups)))
 }
 
-/// What the options and the ACLs let the caller do with a topic.
+/// Why mirroring keeps clients from writing to a topic, if it does.
+fn read_only(phase: Phase) -> Option<&'static str> {
+    if phase.is_copy() { Some("copy") } else { (phase == Phase::Fenced).then_some("fenced") }
+}
+
+/// What the options, the ACLs and mirrors let the caller do with a topic. A copy can be deleted,
+/// which is how a diverged one is copied afresh.
 pub fn rights(survey: &Survey, NameQuery { name }: &NameQuery) -> Result<Value, ApiError> {
     let may = |operation| survey.may(operation, Kind::Topic, name);
     let administer = |operation| survey.may_administer(operation, Kind::Topic, name);
+    let (monitor, is_visible) = (&survey.context.monitor, may(Operation::Describe)?);
+    let phase = monitor.mirror_phases(vec![name.clone()])?.pop().flatten().filter(|_| is_visible);
+    let (is_copy, mark) = (phase.is_some_and(Phase::is_copy), phase.and_then(read_only));
+    let may_name = is_copy && survey.may(Operation::Describe, Kind::Cluster, CLUSTER)?;
+    let mirror = if may_name { monitor.mirror_of(name)? } else { None };
+    let is_writable = mark.is_none() && name != sordini_broker::audit::TOPIC;
+    let may_delete = administer(Operation::Delete)?;
     Ok(json!({
-        "produce": survey.context.writes && may(Operation::Write)?,
-        "grow": administer(Operation::Alter)?, "delete": administer(Operation::Delete)?,
+        "read_only": mark, "mirror": mirror,
+        "read": may(Operation::Read)?, "configs": may(Operation::DescribeConfigs)?,
+        "produce": is_writable && survey.context.writes && may(Operation::Write)?,
+        "grow": mark.is_none() && administer(Operation::Alter)?,
+        "trim": !is_copy && may_delete, "delete": may_delete,
     }))
 }

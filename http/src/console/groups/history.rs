@@ -161,9 +161,10 @@ impl History {
         let visible = series.iter().zip(allowed).filter(|(_, is_allowed)| *is_allowed);
         let visible: Vec<_> = visible.map(|((_, values), _)| values).collect();
         let length = visible.iter().map(|values| values.len()).max().unwrap_or(0);
+        let hidden = (visible.len() < series.len()).then_some(None);
         let points = (1..=length).rev().map(|age| {
             let lags = visible.iter().filter_map(|all| all.get(all.len().checked_sub(age)?));
-            let total: Total = lags.flat_map(|lag| unpack(*lag)).collect();
+            let total: Total = lags.flat_map(|lag| unpack(*lag)).chain(hidden).collect();
             let (lag, at_least) = (long(total.exact()), long(total.at_least()));
             json!({ "time": times[times.len() - age], "lag": lag, "at_least": at_least })
         });

@@ -8,6 +8,7 @@ use anyhow::Result;
 use sordini_client::admin::groups::{Member, SHARE, Topology, describe_on};
 use sordini_client::share_offsets::{self, Progress, ShareOffsets};
 use sordini_client::{Connection, Str, TopicPartition, check_code};
+use sordini_core::metadata::is_internal;
 use sordini_wire::message::list_groups::{ListGroupsRequest, ListedGroup};
 use sordini_wire::message::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +19,7 @@ const BY_NAME: i16 = 9;
 const REQUEST_GROUPS_MAX: usize = 50;
 
 /// A group, and what has been found out about it.
+#[derive(Default)]
 pub struct Group {
     /// Its name, state and protocol.
     pub listed: ListedGroup,
@@ -31,6 +33,8 @@ pub struct Group {
     pub topology: Option<Topology>,
     /// Its members by ID, if they are known.
     pub members: Option<BTreeMap<Str, Member>>,
+    /// Whether it may read topics that ACLs hide from the caller.
+    has_hidden_topics: bool,
 }
 
 impl Group {
@@ -76,7 +80,7 @@ impl Group {
         // Unknown offsets or members may hide further topics.
         let hides_members = self.members.is_none() && &*self.listed.group_state != "Empty";
         // Without any partition, ACLs have probably hidden its topics.
-        let hides_topics = hides_members || all.is_empty();
+        let hides_topics = hides_members || all.is_empty() || self.has_hidden_topics;
         let is_partial = self.committed.is_none() || hides_topics && topic.is_none();
         selected.map(|id| self.lag_in(bounds, id)).chain(is_partial.then_some(None)).collect()
     }
@@ -101,7 +105,8 @@ impl Group {
     pub fn total(&self, topic: Option<&str>, figure: fn(&Progress) -> Option<i64>) -> Total {
         let Some(committed) = &self.committed else { return Total::from_iter([None]) };
         let selected = committed.keys().filter(|id| topic.is_none_or(|name| *id.0 == *name));
-        selected.map(|id| figure(self.progress.get(id)?)).collect()
+        let hidden = (self.has_hidden_topics && topic.is_none()).then_some(None);
+        selected.map(|id| figure(self.progress.get(id)?)).chain(hidden).collect()
     }
 }
 
@@ -133,14 +138,7 @@ pub fn list(survey: &Survey) -> Result<Vec<Group>> {
     let mut all = BTreeMap::new();
     for (coordinator, groups) in found {
         for listed in groups {
-            let group = Group {
-                listed,
-                coordinator,
-                committed: None,
-                progress: ShareOffsets::new(),
-                topology: None,
-                members: None,
-            };
+            let group = Group { listed, coordinator, ..Group::default() };
             all.insert(group.name().clone(), group);
         }
     }
@@ -190,9 +188,39 @@ pub fn add_members(survey: &Survey, groups: &mut [Group]) {
     let allowed = survey.or_note("Assignments", allowed).unwrap_or_default();
     let visible: BTreeSet<&Str> =
         topics.iter().zip(allowed).filter_map(|(topic, may)| may.then_some(topic)).collect();
-    let members = groups.iter_mut().flat_map(|group| &mut group.members);
-    for member in members.flat_map(BTreeMap::values_mut) {
-        member.owns.retain(|topic, _| visible.contains(topic));
+    for group in groups {
+        for member in group.members.iter_mut().flat_map(BTreeMap::values_mut) {
+            group.has_hidden_topics |= assigned(member).any(|(topic, _)| !visible.contains(&topic));
+            member.owns.retain(|topic, _| visible.contains(topic));
+        }
+    }
+}
+
+/// Marks the groups whose totals ACLs may have cut. A coordinator omits hidden topics without a
+/// trace, so the offsets are fetched again with the node's own login.
+pub fn mark_hidden_topics(survey: &Survey, groups: &mut [Group]) {
+    let hidden = partitions::hidden(survey).ok();
+    if hidden.as_ref().is_some_and(|names| names.iter().all(|name| is_internal(name))) {
+        return;
+    }
+    let mut unfiltered = Vec::from_iter(groups.iter().map(|group| Group {
+        listed: group.listed.clone(),
+        coordinator: group.coordinator,
+        ..Group::default()
+    }));
+    // A silent coordinator is not waited for twice.
+    unfiltered.retain(|group| !survey.is_silent(group.coordinator));
+    add_offsets(&Survey::new(&survey.context, &survey.context.operator), &mut unfiltered);
+    let is_complete = |group: &&Group| match (&hidden, &group.committed) {
+        (Some(hidden), Some(offsets)) => offsets.keys().all(|(topic, _)| !hidden.contains(topic)),
+        _ => false,
+    };
+    let complete = BTreeSet::from_iter(unfiltered.iter().filter(is_complete).map(Group::name));
+    for group in groups.iter_mut().filter(|group| group.committed.is_some()) {
+        group.has_hidden_topics |= !complete.contains(group.name());
+        if group.has_hidden_topics {
+            survey.note("The lag in topics that ACLs hide from you is missing.".into());
+        }
     }
 }
 

@@ -45,6 +45,9 @@ pub fn list(survey: &Survey, query: &GroupsQuery) -> Result<Value, ApiError> {
     let describe = |groups: &mut [Group]| {
         lag::add_offsets(survey, groups);
         lag::add_members(survey, groups);
+        if topic.is_none() {
+            lag::mark_hidden_topics(survey, groups);
+        }
     };
     let (sorts_all, mut bounds) = (query.sort.is_by(DESCRIBED_COLUMNS), Bounds::default());
     let needs_all = sorts_all || topic.is_some();
@@ -108,7 +111,8 @@ fn find(survey: &Survey, name: &str) -> Result<[Group; 1], ApiError> {
 
 /// A group with its members and a page of its partitions.
 pub fn detail(survey: &Survey, query: &DetailQuery) -> Result<Value, ApiError> {
-    let groups = find(survey, &query.name)?;
+    let mut groups = find(survey, &query.name)?;
+    lag::mark_hidden_topics(survey, &mut groups);
     let (bounds, [group]) = (lag::bounds(survey, &groups), &groups);
     let members = Vec::from_iter(group.members.iter().flatten());
     let rows = group.partitions(&bounds).into_iter().map(|id| (id, Vec::new()));

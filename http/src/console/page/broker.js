@@ -1,7 +1,7 @@
 // One broker: its state and throughput, what is on its disk, and its configs.
 
 import { get } from "./api.js";
-import { brokerState, freeSpace } from "./cluster.js";
+import { brokerState, freeSpace, visibleCount } from "./cluster.js";
 import { configList } from "./configs.js";
 import { el } from "./dom.js";
 import { UNKNOWN, bytes, count, total } from "./format.js";
@@ -60,11 +60,12 @@ function role({ leaders, out_of_sync }) {
 
 /** @param {Route} route */
 export function brokerView(route) {
+  const { cluster, configs } = route.session.may;
   const content = tabs(route, "Broker", [
     ["", "Overview", overview],
     ["disk", "Disk", disk],
     ["configs", "Configs", (_, node) => configList(route, "console/broker-configs", { node })],
-  ]);
+  ], Promise.resolve({ disk: cluster, configs }));
   return [heading(`Node ${route.path[1] ?? ""}`), ...content];
 }
 
@@ -83,13 +84,13 @@ function overview(route, node) {
     }
     return { ...cluster, broker, rates };
   };
-  const region = live(route, load, ({ broker, controller, rates }) => [
+  const region = live(route, load, ({ broker, controller, rates, hidden_topics }) => [
     facts([
       ["State", el("span", { class: "badges" }, brokerState(broker, controller))],
       ["Address", broker.address ?? UNKNOWN],
       ["Rack", broker.rack ?? "none"],
-      ["Leaders", count(broker.leaders)],
-      ["Replicas", count(broker.replicas)],
+      ["Leaders", visibleCount(broker.leaders, hidden_topics)],
+      ["Replicas", visibleCount(broker.replicas, hidden_topics)],
       ["Free disk", freeSpace(broker)],
     ]),
     ratesSection(rates),

@@ -123,15 +123,25 @@ export function clusterView(route) {
     ],
     ratesSection(cluster.rates),
     busiestSection(cluster.rates),
-    note(`Cluster ID ${cluster.cluster}. The counts cover the topics that you may describe.`),
+    note(`Cluster ID ${cluster.cluster}.`),
   ]);
   return [heading("Cluster"), region];
 }
 
 /** @param {number | null} topics */
 function hiddenTopics(topics) {
-  const text = `ACLs hide ${plural(topics ?? 0, "topic")} from you, so problems may be missing.`;
-  return Boolean(topics) && el("p", { class: "notice warning" }, text);
+  const what = topics === null ? "may hide topics" : `hide ${plural(topics, "topic")}`;
+  const text = `ACLs ${what} from you, so counts are lower bounds, and problems may be missing.`;
+  return topics !== 0 && el("p", { class: "notice warning" }, text);
+}
+
+/**
+ * A count over the topics that the user may describe.
+ * @param {number | null} value
+ * @param {number | null} hidden the other topics, or null if their number is unknown
+ */
+export function visibleCount(value, hidden) {
+  return total({ value: value === null ? null : String(value), unknown: hidden ?? 1 });
 }
 
 /** @param {number | null} topics */
@@ -146,16 +156,14 @@ function singleReplicas(topics) {
 function summary({ brokers: all, controller, topics, internal_topics, hidden_topics, health }) {
   const up = all.filter(({ state }) => state !== "down" && state !== "not responding").length;
   /** @type {(label: string, key: keyof Health, tone: string) => [string, string, string]} */
-  const figure = (label, key, tone) => {
-    const sum = { value: health && String(health[key]), unknown: hidden_topics ?? 1 };
-    return [label, total(sum), health?.[key] ? tone : ""];
-  };
+  const figure = (label, key, tone) =>
+    [label, visibleCount(health && health[key], hidden_topics), health?.[key] ? tone : ""];
   const internal = internal_topics ?? 0;
   const others = internal > 0 && el("small", {}, ` and ${count(internal)} internal`);
   return facts([
     ["Brokers up", `${up} of ${all.length}`, up < all.length && "bad"],
     controller === null ? ["Controller", "none", "bad"] : ["Controller", `Node ${controller}`],
-    ["Topics", [count(topics && topics - internal), others]],
+    ["Topics", [visibleCount(topics && topics - internal, hidden_topics), others]],
     figure("Partitions", "partitions", ""),
     figure("Offline", "offline", "bad"),
     figure("Under min ISR", "under_min_isr", "bad"),
@@ -185,14 +193,14 @@ export function freeSpace({ disk_free, disk_bytes }) {
  * @param {Route} route
  * @param {Cluster} cluster
  */
-function brokers(route, { brokers: all, controller }) {
+function brokers(route, { brokers: all, controller, hidden_topics }) {
   /** @type {Column<Broker>[]} */
   const columns = [
     ["Broker", (one) => link(["brokers", one.id], `Node ${one.id}`), "word", "id"],
     ["State", (one) => brokerState(one, controller), "badges"],
     ["Address", (one) => [one.address ?? UNKNOWN, one.rack && quiet(` in rack ${one.rack}`)]],
-    ["Leaders", (one) => count(one.leaders), "number", "-leaders"],
-    ["Replicas", (one) => count(one.replicas), "number", "-replicas"],
+    ["Leaders", (one) => visibleCount(one.leaders, hidden_topics), "number", "-leaders"],
+    ["Replicas", (one) => visibleCount(one.replicas, hidden_topics), "number", "-replicas"],
     ...(all.some((one) => one.rates) ? RATE_COLUMNS : []),
     ["Free disk", freeSpace, "number", "disk_free"],
     ["Version", (one) => one.version ?? UNKNOWN, "word"],

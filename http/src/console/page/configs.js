@@ -13,6 +13,7 @@ import { actionColumn, badge, filterForm, live, quiet, table } from "./widgets.j
  * @property {string} source
  * @property {boolean} sensitive
  * @property {string | null} description
+ * @property {boolean} [mirrored] whether it follows a mirror's source
  */
 
 /**
@@ -61,7 +62,10 @@ export function configList(route, path, query, edit = undefined) {
     ["Source", (one) => (one.source === "default" ? quiet(one.source) : badge(one.source)), "word"],
   ];
   /** @param {Config} one */
-  const action = (one) => button("Edit", () => edit?.(one), { "aria-label": `Edit ${one.name}` });
+  const action = (one) =>
+    one.mirrored
+      ? quiet("mirrored")
+      : button("Edit", () => edit?.(one), { "aria-label": `Edit ${one.name}` });
   const region = live(route, load, ({ configs, may_edit = false }) => {
     const all = [...columns, ...actionColumn(may_edit, action)];
     return [table("Configs", configs.filter(matches), all, "No config matches.")];

@@ -32,11 +32,14 @@ export function bytes(value) {
 }
 
 /**
- * A sum, marked as a lower bound if terms are missing.
+ * A sum, marked as a lower bound if terms are missing. A bound of 0 would pass for good news.
  * @param {import("./api.js").Total} sum
  * @param {(value: Long | null) => string} format
  */
 export function total({ value, unknown }, format = count) {
+  if (unknown && value === "0") {
+    return UNKNOWN;
+  }
   return (unknown && value !== null ? "≥\u00a0" : "") + format(value);
 }
 

@@ -204,7 +204,7 @@ export function groupList(route, topic = undefined) {
     ["Redelivering", (one) => optional(one.redelivering), "number", "-redelivering"],
     ...columns.slice(-2),
   ];
-  const empty = "No group was found.";
+  const empty = "No group that you may describe was found.";
   const region = live(route, load, ({ groups, paging }) => [
     table("Groups", groups, groups.some(isShare) ? withShare : columns, empty, route),
     pager(route, paging),

@@ -45,7 +45,7 @@ export function reassignmentsView(route) {
   const load = () => get("console/reassignments", { filter, page, sort }, route.signal);
   const region = live(route, load, ({ reassignments, internal, total: all, paging }) => {
     if (all.partitions === 0) {
-      return [note(filter ? "No reassignment matches." : "No reassignment is in progress.")];
+      return [note(filter ? "No reassignment matches." : "No reassignment was found.")];
     }
     return [
       facts([["Partitions", count(all.partitions)], ["Copied", copied(all)]]),

@@ -106,8 +106,11 @@ export function deleteRecords(topic) {
   });
 }
 
-/** @param {string} name */
-export function deleteTopic(name) {
+/**
+ * @param {string} name
+ * @param {import("./api.js").Session} session
+ */
+export function deleteTopic(name, session) {
   changeDialog("Delete topic", [], async () => {
     /** @type {[Topic, {paging: Paging, missing: string[]}]} */
     const [topic, groups] = await Promise.all([
@@ -115,7 +118,9 @@ export function deleteTopic(name) {
       get("console/groups", { topic: name }),
     ]);
     const tiered = `, and ${total(topic.remote_bytes, bytes)} in the object store`;
-    const readers = { value: String(groups.paging.total), unknown: groups.missing.length };
+    // Only Describe on the cluster lists all groups.
+    const unknown = groups.missing.length + Number(!session.may.cluster);
+    const readers = { value: String(groups.paging.total), unknown };
     const rows = summary([
       ["Topic", name],
       ["Partitions", count(topic.health.partitions)],

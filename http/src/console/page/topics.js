@@ -1,5 +1,6 @@
 // The list of topics, and a topic with its tabs.
 
+import { topicAcls } from "./acls.js";
 import { get } from "./api.js";
 import { REPLICA_COLUMNS, healthBadges } from "./cluster.js";
 import { configList } from "./configs.js";
@@ -12,7 +13,7 @@ import { tiersSection } from "./tiers.js";
 import { addPartitions, deleteRecords, deleteTopic, editConfig } from "./topic-admin.js";
 import { topicTransactions } from "./transactions.js";
 import {
-  facts, filterForm, heading, link, live, note, pager, table, tabs, toggle, topicLink,
+  badge, facts, filterForm, heading, link, live, note, pager, table, tabs, toggle, topicLink,
 } from "./widgets.js";
 import { createTopic, produce } from "./writes.js";
 
@@ -31,7 +32,11 @@ import { createTopic, produce } from "./writes.js";
  * @property {Total} bytes on the leaders' disks
  * @property {Total} remote_bytes in the object store
  * @property {import("./rates.js").Rates | null} rates only in the list
+ * @property {ReadOnly} read_only only in the list
  */
+/** @typedef {"copy" | "fenced" | null} ReadOnly why mirroring keeps clients from writing */
+/** @typedef {"read" | "configs" | "produce" | "grow" | "trim" | "delete"} Action */
+/** @typedef {Record<Action, boolean> & {read_only: ReadOnly, mirror: string | null}} Rights */
 /** @typedef {Partition & Record<"start" | "end" | "bytes" | "remote_bytes", Long | null>} Log */
 
 /** @type {[string, string, (route: Route, name: string) => import("./dom.js").Child[]][]} */
@@ -41,6 +46,7 @@ const TABS = [
   ["groups", "Groups", (route, name) => groupList(route, name)],
   ["transactions", "Transactions", topicTransactions],
   ["configs", "Configs", configs],
+  ["acls", "ACLs", topicAcls],
 ];
 
 /** @param {Route} route */
@@ -49,33 +55,55 @@ export function topicsView(route) {
   if (name === undefined) {
     return list(route);
   }
-  return [heading(name, actions(route, name)), ...tabs(route, "Topic", TABS)];
+  const [mark, notice] = [el("span", { class: "mark" }), el("div")];
+  const buttons = el("span", { class: "row buttons" });
+  /** @type {Promise<Rights>} */
+  const rights = get("console/topic-rights", { name }, route.signal);
+  const allowed = rights.then(
+    (may) => {
+      fill(mark, readOnlyBadge(may.read_only));
+      fill(notice, readOnlyNotice(may));
+      fill(buttons, actions(route, name, may));
+      const acls = route.session.may.access;
+      return { records: may.read, transactions: may.read, configs: may.configs, acls };
+    },
+    // The view reports a node that does not respond.
+    () => ({}),
+  );
+  return [heading(name, mark, buttons), notice, ...tabs(route, "Topic", TABS, allowed)];
+}
+
+/** @param {ReadOnly} cause */
+function readOnlyBadge(cause) {
+  return cause && badge(cause === "copy" ? "read-only copy" : "read-only, fenced", "warning");
+}
+
+/** @param {Rights} rights */
+function readOnlyNotice({ read_only, mirror }) {
+  const who = mirror === null ? ["A mirror"] : ["The mirror ", link(["mirrors"], mirror)];
+  const copy = [...who, " copies this topic. Until its cut-over, write to the source cluster."];
+  const fenced = "Another cluster has taken this topic over; write to that cluster.";
+  return read_only && el("p", { class: "notice" }, read_only === "copy" ? copy : fenced);
 }
 
 /**
  * The buttons for what the user may do.
  * @param {Route} route
  * @param {string} name
+ * @param {Rights} may
  */
-function actions({ session, signal }, name) {
-  const slot = el("span", { class: "row buttons" });
-  if (session.writes) {
-    /** @type {Promise<{produce: boolean, grow: boolean, delete: boolean}>} */
-    const rights = get("console/topic-rights", { name }, signal);
-    rights.then(
-      (may) =>
-        fill(
-          slot,
-          may.produce && button("Produce record", () => produce(name, session)),
-          may.grow && button("Add partitions", () => addPartitions(name)),
-          may.delete && button("Delete records", () => deleteRecords(name), { class: "danger" }),
-          may.delete && button("Delete topic", () => deleteTopic(name), { class: "danger" }),
-        ),
-      // The view reports a node that does not respond.
-      () => slot.remove(),
-    );
-  }
-  return slot;
+function actions({ session }, name, may) {
+  return [
+    may.produce && button("Produce record", () => produce(name, session)),
+    may.grow && button("Add partitions", () => addPartitions(name)),
+    may.trim && button("Delete records", () => deleteRecords(name), { class: "danger" }),
+    may.delete && button("Delete topic", () => deleteTopic(name, session), { class: "danger" }),
+  ];
+}
+
+/** @param {Topic} topic */
+function nameCell({ name, internal, read_only }) {
+  return [topicLink({ topic: name, internal }), read_only && [" ", readOnlyBadge(read_only)]];
 }
 
 /** @param {Topic} topic */
@@ -92,7 +120,7 @@ function listColumns(topics) {
   /** @type {Column<Topic>} */
   const store = ["Tiered size", (one) => total(one.remote_bytes, bytes), "number", "-remote_bytes"];
   return [
-    ["Topic", ({ name, internal }) => topicLink({ topic: name, internal }), "", "name"],
+    ["Topic", nameCell, "", "name"],
     ["Partitions", (one) => count(one.health.partitions), "number", "-health.partitions"],
     ["Replicas", (one) => count(one.replication_factor), "number", "replication_factor"],
     ["Records", (one) => total(one.records), "number", "-records"],

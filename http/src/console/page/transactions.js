@@ -86,7 +86,7 @@ export function transactionsView(route) {
   /** @type {() => Promise<{transactions: Transaction[], paging: Paging}>} */
   const load = () => get("console/transactions", { filter, page, sort }, route.signal);
   const region = live(route, load, ({ transactions, paging }) => [
-    table("Transactions", transactions, COLUMNS, "No open transaction was found.", route),
+    table("Transactions", transactions, COLUMNS, "Found none that you may describe.", route),
     pager(route, paging),
     note(
       "These are the open transactions that you may describe. One that its coordinator has ",
