@@ -192,3 +192,95 @@ fn the_defaults_of_the_brokers_neither_block_nor_erase_the_topic() {
     shell.ok("topic create later");
     until("the event", || shell.ok(&format!("consume {TOPIC}")).contains("topic:later"));
 }
+
+#[test]
+fn events_say_what_each_command_did_and_permitted_work_is_not_denied() {
+    let dir = scratch();
+    for user in ["admin", "app"] {
+        let login = format!(
+            "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=Plain \
+             required username=\"{user}\" password=\"s3cret\";\n"
+        );
+        fs::write(dir.path().join(user), login).unwrap();
+    }
+    let settings = [
+        "listeners=SASL_PLAINTEXT://:0",
+        "sasl.enabled.mechanisms=PLAIN",
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config=Plain required \
+         user_admin=\"s3cret\" user_app=\"s3cret\";",
+        AUTHORIZER,
+        "super.users=User:admin",
+        "offsets.topic.num.partitions=1",
+        "transaction.state.log.num.partitions=1",
+    ];
+    let (layout, log) = (Layout::new(3), |id: usize| dir.path().join(format!("{id}.log")));
+    let nodes = together([1, 2, 3], |id| {
+        let mut args = vec!["--log", "info", "--log-format", "json"];
+        args.extend(["--http", "127.0.0.1:0", "--http-rest"]);
+        args.extend(settings.iter().flat_map(|setting| ["--set", setting]));
+        let mut command = logging_to(&log(id));
+        command.env("SORDINI_COMMAND_CONFIG", path(dir.path(), "admin"));
+        command.env("SORDINI_HTTP_TOKEN", "s3cret");
+        layout.start_by(command, id, &dir.path().join(id.to_string()), &args)
+    });
+    let run = |user: &str, words: &str| {
+        let (broker, config) = (layout.listen(2), path(dir.path(), user));
+        sordini(words.split(' ').chain(["--broker", &broker, "--command-config", &config]), "x\n")
+    };
+    let ok = |user: &str, words: &str| {
+        let out = run(user, words);
+        assert!(out.status.success(), "{words}: {}", text(&out.stderr));
+    };
+    for (n, node) in nodes.iter().enumerate() {
+        ok("admin", &format!("topic create t{n}"));
+        let token = "Authorization: Bearer s3cret\r\n";
+        let ask = |line: &str| http::ask(node.http.unwrap(), line, token, "");
+        let clusters: Value = serde_json::from_str(&ask("GET /v3/clusters").1).unwrap();
+        let id = clusters["data"][0]["cluster_id"].as_str().unwrap();
+        assert_eq!(ask(&format!("DELETE /v3/clusters/{id}/topics/t{n}")).0, 204);
+    }
+    ok("admin", "topic create t --partitions 1");
+    ok("admin", "acl add app read --topic t --group g");
+    ok("admin", "acl add app write --topic t");
+    ["produce t", "consume t --group g", "group list"].iter().for_each(|words| ok("app", words));
+    ok("admin", "definitions export");
+    ok("admin", &format!("backup {}", path(dir.path(), "backup")));
+
+    let client = |user: &str| {
+        let security = Security::read(&dir.path().join(user)).unwrap();
+        let config = ClientConfig { security, timeout: DEADLINE, ..Default::default() };
+        Cluster::connect(&layout.listen(2).parse().unwrap(), config).unwrap()
+    };
+    let (name, source) = (|| "old".to_owned(), reserve().to_string());
+    for command in [
+        MirrorCommand::Create {
+            name: name(),
+            source,
+            throttle_bytes: 0,
+            without: Default::default(),
+        },
+        MirrorCommand::Pause { name: name(), patterns: Vec::new() },
+        MirrorCommand::Update { name: name(), source: None, throttle_bytes: Some(7) },
+    ] {
+        client("admin").with_retries(DEADLINE, |c| mirror::command(c, &command, None)).unwrap();
+    }
+    mirror::command(&mut client("app"), &MirrorCommand::Delete { name: name() }, None).unwrap_err();
+
+    let expected = [
+        "accepted Program:sordini 127.0.0.1 DeleteTopics topic:t0 deleted",
+        "accepted Program:sordini 127.0.0.1 DeleteTopics topic:t1 deleted",
+        "accepted Program:sordini 127.0.0.1 DeleteTopics topic:t2 deleted",
+        "accepted User:admin 127.0.0.1 DescribeCluster cluster:definitions exported",
+        "accepted User:admin 127.0.0.1 Fetch cluster:backup exported the metadata, with password",
+        "accepted User:admin 127.0.0.1 CreateMirror mirror:old created; source=",
+        "accepted User:admin 127.0.0.1 PauseMirror mirror:old paused",
+        "accepted User:admin 127.0.0.1 UpdateMirror mirror:old throttle=7",
+        "denied User:app 127.0.0.1 DeleteMirror mirror:old lacks the permission to alter",
+    ];
+    let all = || events(&[1, 2, 3].map(|id| fs::read_to_string(log(id)).unwrap()).concat());
+    for one in expected {
+        until(one, || all().iter().any(|(event, _)| event.starts_with(one)));
+    }
+    let denied = Vec::from_iter(all().into_iter().filter(|(event, _)| event.starts_with("denied")));
+    assert_eq!(denied.len(), 1, "{denied:#?}");
+}

@@ -35,6 +35,13 @@ fn valid() -> Vec<Bytes> {
             seen.insert((row.key, version));
         }
     }
+    // Kafka has no vectors of Sordini's own APIs. Ones are valid in all their fields.
+    for api in sordini_wire::api::COMMANDS {
+        for version in api.versions.clone() {
+            frames.push(Wire::frame_of(7, api.key.0, version, &[1; 40]));
+            seen.insert((api.key.0, version));
+        }
+    }
     for row in TABLE {
         for version in row.versions.clone() {
             assert!(seen.contains(&(row.key, version)), "no {} of version {version}", row.name);

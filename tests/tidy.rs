@@ -249,6 +249,7 @@ fn every_file_begins_by_saying_what_it_is_for() {
 fn every_api_has_a_row_and_a_file() {
     let rows: BTreeSet<String> = sordini_core::api::TABLE
         .iter()
+        .filter(|row| !sordini_wire::api::ApiKey(row.key).is_command())
         .map(|row| {
             let snake = |(i, c): (usize, char)| match c.is_uppercase() && i > 0 {
                 true => format!("_{}", c.to_ascii_lowercase()),
@@ -257,7 +258,7 @@ fn every_api_has_a_row_and_a_file() {
             row.name.chars().enumerate().map(snake).collect()
         })
         .collect();
-    let shared = ["refusal", "row", "serve", "groups", "tokens", "transactions"];
+    let shared = ["commands", "refusal", "row", "serve", "groups", "tokens", "transactions"];
     let files = files("core/src/api", &shared);
     assert_eq!(rows, files, "rows of the table and files of core/src/api");
 }

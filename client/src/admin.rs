@@ -1,6 +1,7 @@
 //! Administration: topics, configs, groups, balancing and mirrors.
 
 pub mod balance;
+pub mod commands;
 mod configs;
 pub mod groups;
 pub mod mirror;

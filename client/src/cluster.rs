@@ -12,6 +12,7 @@ use crate::oauth::source::NoToken;
 use anyhow::{Context, Result, anyhow, ensure};
 use bootstrap::open_any;
 use sordini_wire::error::ErrorCode;
+use sordini_wire::message::header::Intent;
 use sordini_wire::message::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
 };
@@ -57,6 +58,7 @@ pub(crate) struct Dialer {
     /// The broker that has advertised the nodes.
     entry: Address,
     origin: Option<(std::net::IpAddr, u64)>,
+    intent: Intent,
 }
 
 impl Dialer {
@@ -71,7 +73,7 @@ impl Dialer {
             (None, Bootstrap::Servers(_)) => Connection::open(address, security, wait),
         };
         let opened = opened.map(|mut opened| {
-            opened.origin = self.origin;
+            (opened.origin, opened.intent) = (self.origin, self.intent);
             opened
         });
         opened.map_err(|error| {
@@ -246,6 +248,26 @@ impl Cluster {
         self.open.values_mut().chain([&mut self.entry]).for_each(|open| open.origin = origin);
     }
 
+    /// Tells Sordini's audit log the intent of the following requests.
+    pub fn set_intent(&mut self, intent: Intent) {
+        self.open.values_mut().chain([&mut self.entry]).for_each(|open| open.intent = intent);
+    }
+
+    /// Runs lookups that the caller can do without. Their denial gives no audit event.
+    pub fn probing<T>(&mut self, lookups: impl FnOnce(&mut Cluster) -> T) -> T {
+        let (before, mut intent) = (self.entry.intent, self.entry.intent);
+        intent.is_probe = true;
+        self.set_intent(intent);
+        let found = lookups(self);
+        self.set_intent(before);
+        found
+    }
+
+    /// The bootstrap connection.
+    pub(crate) fn entry(&mut self) -> &mut Connection {
+        &mut self.entry
+    }
+
     /// Drops the connections that brokers have closed while this client was idle. Returns false
     /// if the bootstrap connection is one of them.
     pub fn drop_closed(&mut self) -> bool {
@@ -269,6 +291,7 @@ impl Cluster {
             security,
             entry: self.entry.address().clone(),
             origin: self.entry.origin,
+            intent: self.entry.intent,
         }
     }
 
@@ -309,14 +332,20 @@ impl Cluster {
     /// Sends a request to the controller. If none is known, or it refuses the connection, the
     /// bootstrap broker forwards it.
     pub fn call_controller<R: Request>(&mut self, request: &R) -> Result<R::Response> {
+        self.controller_link()?.call(request)
+    }
+
+    /// The connection that [`Cluster::call_controller`] uses.
+    pub fn controller_link(&mut self) -> Result<&mut Connection> {
         self.metadata(Some(Vec::new()), false)?;
         if self.brokers.contains_key(&self.controller) {
-            match self.broker(self.controller) {
+            match self.broker(self.controller).map(|_| ()) {
                 Err(error) if is_disconnected(&error) => {}
-                link => return link?.call(request),
+                Err(error) => return Err(error),
+                Ok(()) => return self.broker(self.controller),
             }
         }
-        self.entry.call(request)
+        Ok(&mut self.entry)
     }
 
     /// The connection to a broker, opened on first use.
@@ -345,7 +374,7 @@ impl Cluster {
     /// Closes all connections and bootstraps again.
     pub fn reconnect(&mut self) -> Result<()> {
         self.open.clear();
-        let origin = self.entry.origin;
+        let audited = (self.entry.origin, self.entry.intent);
         self.entry = match &self.bootstrap {
             Bootstrap::Local(local) => Connection::local(&*local.connector, RESPONSE_TIMEOUT)?,
             Bootstrap::Servers(named) => {
@@ -353,7 +382,7 @@ impl Cluster {
                 open_any(known, &self.config.security, CONNECT_TIMEOUT)?
             }
         };
-        self.entry.origin = origin;
+        (self.entry.origin, self.entry.intent) = audited;
         Ok(self.entry.set_read_timeout(self.response_timeout)?)
     }
 

@@ -19,7 +19,8 @@ use sordini_wire::api::{Api, ApiKey};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use sordini_wire::message::header::{RequestHeader, ResponseHeader};
+use sordini_wire::message::commands::COMMANDS_TAG;
+use sordini_wire::message::header::{Intent, RequestHeader, ResponseHeader};
 use sordini_wire::primitive::{Part, Parts, Reader, Str, Writer};
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice, Read, Write};
@@ -98,6 +99,8 @@ pub struct Connection {
     pub(crate) caller: Option<IpAddr>,
     /// See [`crate::Cluster::set_origin`].
     pub(crate) origin: Option<(IpAddr, u64)>,
+    /// See [`crate::Cluster::set_intent`].
+    pub(crate) intent: Intent,
 }
 
 /// Identifies an in-flight request; [`Connection::receive`] takes it.
@@ -159,6 +162,7 @@ impl Connection {
             renewal: renewal::Renewal::default(),
             caller: None,
             origin: None,
+            intent: Intent::default(),
         };
         connection.set_read_timeout(wait.min(RESPONSE_TIMEOUT))?;
         let response = connection.negotiate().map_err(|error| {
@@ -241,16 +245,43 @@ impl Connection {
     /// Sends a request without waiting. The caller must [`Connection::receive`] the response,
     /// except for a Produce with `acks=0`, which has none.
     pub fn send<R: Request>(&mut self, request: &R, version: i16) -> Result<RequestHandle> {
+        self.send_with(row::<R>(), version, &|out| request.encode(out, version))
+    }
+
+    /// The highest version of an API that both sides support.
+    pub(crate) fn common_version(&self, key: ApiKey) -> Option<i16> {
+        let (api, &(min, max)) = (key.api()?, self.versions.get(&key.0)?);
+        Some(api.stable.min(max)).filter(|version| *version >= min.max(*api.versions.start()))
+    }
+
+    /// Sends the body of a request, and returns that of its response.
+    pub(crate) fn call_encoded(
+        &mut self,
+        key: ApiKey,
+        version: i16,
+        body: &[u8],
+    ) -> Result<Reader> {
+        let api = key.api().with_context(|| format!("there is no {key}"))?;
+        let handle = self.send_with(api, version, &|out| out.raw(body))?;
+        self.response(api, handle)
+    }
+
+    fn send_with(
+        &mut self,
+        api: &Api,
+        version: i16,
+        body: &dyn Fn(&mut Writer),
+    ) -> Result<RequestHandle> {
         self.renew_session()?;
         self.correlation = self.correlation.wrapping_add(1) & i32::MAX;
         let handle = RequestHandle { correlation: self.correlation, version };
         let number = self.origin.map_or(0, |(_, number)| number);
         let origin = self.caller.map(|caller| (caller, number)).or(self.origin);
-        let parts = encode_for(request, version, handle.correlation, origin)?;
+        let parts = encode_for(api, handle, origin, self.intent, body)?;
         let encode_assignment =
             write_parts(&mut self.link, &parts).and_then(|()| self.link.flush());
         encode_assignment.map_err(|error| {
-            let what = format!("cannot send {} to {}", R::NAME, self.address);
+            let what = format!("cannot send {}Request to {}", api.name, self.address);
             lost(error, RESPONSE_TIMEOUT).context(what)
         })?;
         Ok(handle)
@@ -271,23 +302,23 @@ impl Connection {
 
     /// Waits for the response to the oldest in-flight request.
     pub fn receive<R: Request>(&mut self, handle: RequestHandle) -> Result<R::Response> {
-        let mut reader = self.response::<R>(handle)?;
+        let mut reader = self.response(row::<R>(), handle)?;
         R::Response::decode(&mut reader, handle.version)
             .with_context(|| format!("cannot decode the response from {}", self.address))
     }
 
-    fn response<R: Request>(&mut self, handle: RequestHandle) -> Result<Reader> {
+    fn response(&mut self, api: &Api, handle: RequestHandle) -> Result<Reader> {
         let frame = match self.is_broken {
             true => Err(io::Error::other("an earlier request on the connection has failed")),
             false => self.next_frame(handle.correlation),
         };
         self.is_broken = frame.is_err();
         let frame = frame.map_err(|error| {
-            let what = format!("no response to {} from {}", R::NAME, self.address);
+            let what = format!("no response to {}Request from {}", api.name, self.address);
             lost(error, self.read_timeout).context(what)
         })?;
         let mut reader = Reader::new(frame);
-        let version = row::<R>().response_header_version(handle.version);
+        let version = api.response_header_version(handle.version);
         let header = ResponseHeader::decode(&mut reader, version)?;
         ensure!(
             header.correlation_id == handle.correlation,
@@ -301,14 +332,15 @@ impl Connection {
 
     /// Sends ApiVersions, falling back to older versions (KIP-511).
     fn negotiate(&mut self) -> Result<ApiVersionsResponse> {
-        let request = ApiVersionsRequest {
+        let mut request = ApiVersionsRequest {
             client_software_name: Str::of(CLIENT_ID),
             client_software_version: Str::of(env!("CARGO_PKG_VERSION")),
             ..ApiVersionsRequest::default()
         };
+        request.unknown_tags.insert(COMMANDS_TAG, Bytes::new());
         for version in [4, 3, 0] {
             let handle = self.send(&request, version)?;
-            let mut reader = self.response::<ApiVersionsRequest>(handle)?;
+            let mut reader = self.response(row::<ApiVersionsRequest>(), handle)?;
             // UNSUPPORTED_VERSION is always encoded in version 0.
             let refused = reader.clone().i16()? == ErrorCode::UNSUPPORTED_VERSION.0;
             if !refused {
@@ -330,29 +362,32 @@ impl AsFd for Connection {
 
 /// Encodes a request as a frame: length, header and body.
 pub fn encode<R: Request>(request: &R, version: i16, correlation: i32) -> Result<Parts> {
-    encode_for(request, version, correlation, None)
+    let handle = RequestHandle { correlation, version };
+    encode_for(row::<R>(), handle, None, Intent::default(), &|out| request.encode(out, version))
 }
 
-fn encode_for<R: Request>(
-    request: &R,
-    version: i16,
-    correlation: i32,
+fn encode_for(
+    api: &Api,
+    RequestHandle { correlation, version }: RequestHandle,
     origin: Option<(IpAddr, u64)>,
+    intent: Intent,
+    body: &dyn Fn(&mut Writer),
 ) -> Result<Parts> {
     let mut header = RequestHeader {
-        request_api_key: R::API_KEY,
+        request_api_key: api.key.0,
         request_api_version: version,
         correlation_id: correlation,
         client_id: Some(Str::of(CLIENT_ID)),
         ..RequestHeader::default()
     };
-    let header_version = row::<R>().request_header_version(version);
+    let header_version = api.request_header_version(version);
     if let Some((address, number)) = origin.filter(|_| header_version >= 2) {
         header.set_origin(address, number);
     }
+    header.set_intent(intent);
     let mut writer = Writer::frame();
     header.encode(&mut writer, header_version);
-    request.encode(&mut writer, version);
+    body(&mut writer);
     Ok(writer.try_finish()?)
 }
 

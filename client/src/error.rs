@@ -1,6 +1,7 @@
 //! Error codes returned by a broker, and their classification.
 
 use anyhow::bail;
+use sordini_core::base::commands::READ_ONLY_COPY;
 use sordini_wire::error::ErrorCode;
 use std::fmt;
 
@@ -19,7 +20,7 @@ impl BrokerError {
     /// Whether the topic is a mirror's copy. Kafka has no error code for that.
     pub(crate) fn is_of_copy(&self) -> bool {
         self.code == ErrorCode::NOT_ENOUGH_REPLICAS
-            && self.message.as_deref().is_some_and(|message| message.contains("read-only copy"))
+            && self.message.as_deref() == Some(READ_ONLY_COPY)
     }
 }
 

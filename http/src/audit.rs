@@ -36,6 +36,12 @@ impl Trace {
         (self.address, self.number)
     }
 
+    /// Whether it is for a page of the console, which shows whatever its user may see. Brokers do
+    /// not report its denied lookups.
+    pub fn is_probing(&self) -> bool {
+        self.operation.starts_with("GET /console/")
+    }
+
     /// Notes a failed check. It is reported only if the request fails, since some have alternatives.
     pub fn note_refusal(&self, resource: String) {
         *self.refused.lock().unwrap_or_else(PoisonError::into_inner) = Some(resource);
@@ -44,7 +50,8 @@ impl Trace {
     /// Reports an error if it is a denial that no broker has reported.
     pub fn report_error(&self, principal: String, error: &ApiError) {
         let refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let is_own = refused.is_some() || !self.has_used_kafka.load(Ordering::Relaxed);
+        let is_own =
+            refused.is_some() || self.is_probing() || !self.has_used_kafka.load(Ordering::Relaxed);
         if error.status() == 403 && is_own {
             let resource = refused.unwrap_or_else(|| "listener:HTTP".into());
             self.report(Outcome::Denied, principal, resource, error.message.clone());

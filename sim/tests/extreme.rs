@@ -9,10 +9,19 @@ fn extreme_requests_break_nothing_and_reach_every_api() {
     for seed in 0..24 {
         sum.add(&run(seed).unwrap_or_else(|failure| panic!("seed {seed}: {failure}")));
     }
-    // No node of these clusters is ever gone for good.
+    // No node of these clusters is ever gone for good, and they have no store, source or long plan.
+    let hopeless = [
+        "UnregisterBroker",
+        "StopMirror",
+        "AdoptTopics",
+        "PollStoreJob",
+        "ExecuteStoreJob",
+        "SkipChunk",
+        "PollBalancePlan",
+    ];
     let mut refused =
         TABLE.iter().map(|api| api.name).filter(|api| !sum.accepted.contains_key(api));
-    assert!(refused.all(|api| api == "UnregisterBroker"), "{sum:?}");
+    assert!(refused.all(|api| hopeless.contains(&api)), "{sum:?}");
 }
 
 #[test]

@@ -13,6 +13,7 @@ use crate::{broker, group, quota, store, transaction};
 use anyhow::{Context, Result};
 use clap::Args;
 use serde_json::{Map, Value, json};
+use sordini_client::admin::commands::announce_export;
 use sordini_client::admin::{ConfigResource, balance, describe_topics, mirror};
 use sordini_client::time::{now_ms, rfc3339};
 use sordini_client::{Cluster, check_code};
@@ -70,6 +71,7 @@ impl Bundle {
 /// Runs the command.
 pub fn run(args: &DiagnosticsArgs) -> Result<()> {
     let (cluster, wait) = (&mut args.broker.connect()?, args.broker.timeout());
+    announce_export(cluster, "diagnostics")?;
     let parts = json!({ "taken": rfc3339(now_ms()), "tool": env!("CARGO_PKG_VERSION") });
     let mut bundle = Bundle { parts, missing: Vec::new() };
     let mut has_quorum = true;

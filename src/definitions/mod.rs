@@ -16,6 +16,7 @@ use clap::Subcommand;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;
+use sordini_client::admin::commands::announce_export;
 use sordini_client::admin::{self, ConfigResource};
 use sordini_client::{Cluster, ErrorCode, check_code, error_code};
 use sordini_core::metadata::{ResourceKind, is_internal};
@@ -106,8 +107,9 @@ pub fn run(command: DefinitionsCommand) -> Result<()> {
     match command {
         DefinitionsCommand::Export(broker) => {
             let mut cluster = broker.connect()?;
+            announce_export(&mut cluster, "definitions")?;
             let mut all = cluster.with_retries(broker.timeout(), read)?;
-            all.left_out.extend(left_out(&mut cluster)?);
+            all.left_out.extend(cluster.probing(left_out)?);
             all.left_out.extend(Visibility::of(&mut cluster).missing());
             all.left_out.iter().for_each(|what| eprintln!("left out: {}", visible(what)));
             Ok(print(&json_text(json!(all)))?)

@@ -129,7 +129,7 @@ type Listed = (ListedGroup, Option<Lag>);
 pub fn with_lag(cluster: &mut Cluster, wait: Duration) -> Result<Partial<Vec<Listed>>> {
     let groups = all(cluster, wait)?;
     let names = groups.found.iter().map(|group| group.group_id.clone()).collect();
-    let lags = describe::lags(cluster, names, wait).unwrap_or_else(|error| {
+    let lags = cluster.probing(|c| describe::lags(c, names, wait)).unwrap_or_else(|error| {
         eprintln!("sordini: warning: the lag is unknown: {}", story(&error));
         Default::default()
     });

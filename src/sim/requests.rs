@@ -16,7 +16,7 @@ pub const EXAMPLES: &str = "Examples:
 /// `sordini sim requests`
 #[derive(Args, Debug)]
 pub struct RequestsArgs {
-    /// Seed range, FROM..TO (TO is exclusive); each seed sends 1,000 requests
+    /// Seed range, FROM..TO (TO is exclusive); each seed sends 1,120 requests
     #[arg(long, default_value = "0..100")]
     seeds: Seeds,
     /// Report every failing seed instead of stopping at the first

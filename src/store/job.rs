@@ -2,11 +2,11 @@
 
 use crate::cli::BrokerArg;
 use crate::output::{Progress, json_text, print, visible};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, bail, ensure};
 use serde_json::Value;
-use sordini_client::{Cluster, check_code};
-use sordini_core::base::store_status::{StoreCommand, StoreReply, Tagged};
-use sordini_wire::message::update_features::UpdateFeaturesRequest;
+use sordini_client::Cluster;
+use sordini_client::admin::commands::{self, Command, CommandReply};
+use sordini_core::base::store_status::{StoreCommand, StoreReply};
 use std::time::{Duration, Instant};
 
 pub const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -78,16 +78,13 @@ impl Session {
     }
 
     fn call(&mut self, command: &StoreCommand) -> Result<StoreReply> {
-        let (operation, unknown_tags) = (self.operation, command.to_tags());
-        let request =
-            UpdateFeaturesRequest { timeout_ms: 10_000, unknown_tags, ..Default::default() };
+        let operation = self.operation;
         self.cluster.with_retries(self.timeout, |cluster| {
-            let response = cluster.call_controller(&request)?;
-            let message = response.error_message.as_deref();
-            check_code(response.error_code, message, || operation.to_owned())?;
-            StoreReply::from_tags(&response.unknown_tags).with_context(|| {
-                format!("cannot {operation}: the controller's release lacks this command")
-            })
+            let command = Command::Store(command.clone());
+            match commands::call(cluster.controller_link()?, command, operation)? {
+                Some(CommandReply::Store(reply)) => Ok(reply),
+                _ => bail!("cannot {operation}: the controller's release lacks this command"),
+            }
         })
     }
 }

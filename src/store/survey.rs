@@ -1,11 +1,11 @@
 //! Asks every node for its view of the object store.
 
 use crate::output::story;
-use anyhow::{Context, Result};
+use anyhow::{Result, bail};
+use sordini_client::admin::commands::{self, Command, CommandReply};
 use sordini_client::{Address, Cluster, Connection, Security, check_code};
-use sordini_core::base::store_status::{FindingKind, StoreStatus, Tagged};
+use sordini_core::base::store_status::{FindingKind, StoreStatus};
 use sordini_wire::message::describe_cluster::DescribeClusterRequest;
-use sordini_wire::message::describe_quorum::DescribeQuorumRequest;
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -70,12 +70,11 @@ pub fn take(cluster: &mut Cluster) -> Result<StoreSurvey> {
 fn ask(node: i32, address: &Address, security: &Security) -> Result<StoreStatus> {
     let mut connection = Connection::open(address, security, NODE_TIMEOUT)?;
     connection.set_read_timeout(NODE_TIMEOUT)?;
-    let request = DescribeQuorumRequest { unknown_tags: ().to_tags(), ..Default::default() };
-    let response = connection.call(&request)?;
-    check_code(response.error_code, response.error_message.as_deref(), operation)?;
-    // An earlier release passes the request on to the controller.
-    let status = StoreStatus::from_tags(&response.unknown_tags).filter(|s| s.node == node);
-    status.context("its release does not report on the store")
+    match commands::call(&mut connection, Command::DescribeStore, &operation())? {
+        // An earlier release passes the request on to the controller.
+        Some(CommandReply::DescribeStore(status)) if status.node == node => Ok(status),
+        _ => bail!("its release does not report on the store"),
+    }
 }
 
 fn operation() -> String {

@@ -35,8 +35,8 @@ impl AuditLog {
 
     /// Writes an event, or counts it if it repeats a recent failure. Never waits for the topic.
     pub fn record(&self, mut event: AuditEvent) {
-        let AuditEvent { principal, operation, resource, client, detail, .. } = &mut event;
-        for name in [principal, operation, resource, client] {
+        let AuditEvent { principal, operation, resource, client, detail, via, .. } = &mut event;
+        for name in [principal, operation, resource, client].into_iter().chain(via) {
             shorten(name, NAME_BYTES_MAX);
         }
         shorten(detail, DETAIL_BYTES_MAX);
@@ -85,19 +85,20 @@ impl AuditLog {
     fn write(&self, event: &AuditEvent, count: u64) {
         let text = |address: Option<IpAddr>| address.map(|address| address.to_string());
         let (address, http) = (text(event.address).unwrap_or_default(), text(event.http));
-        let AuditEvent { principal, operation, resource, detail, client, .. } = event;
+        let AuditEvent { principal, operation, resource, detail, client, via, .. } = event;
         let (outcome, node) = (event.outcome.word(), self.0.node);
         // As fields and not in the message, so that both log formats quote and escape them.
         tracing::info!(
             target: "sordini_audit",
-            outcome, principal, address, operation, resource, detail, client, http, count, node,
-            "audit"
+            outcome, principal, address, operation, resource, detail, client, http, via, count,
+            node, "audit"
         );
         if let Some(backlog) = &self.0.backlog {
             let record = serde_json::json!({
                 "time": rfc3339(now_ms()), "outcome": outcome, "principal": principal,
                 "address": address, "operation": operation, "resource": resource,
-                "detail": detail, "client": client, "http": http, "count": count, "node": node,
+                "detail": detail, "client": client, "http": http, "via": via, "count": count,
+                "node": node,
             });
             backlog.push(record.to_string());
         }

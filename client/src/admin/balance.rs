@@ -21,11 +21,11 @@ pub use sordini_core::base::balance::{
 };
 
 use super::ConfigResource;
-use crate::{BrokerError, Cluster, ErrorCode, RETRY_BACKOFF, check_code, error_code};
+use super::commands::{self, Command, CommandReply};
+use crate::{BrokerError, Cluster, ErrorCode, RETRY_BACKOFF, error_code};
 use anyhow::{Result, bail, ensure};
 use sordini_core::base::balance::{BalanceReply, BalanceRequest};
 use sordini_core::config::balance::{DEMOTED, PAUSED};
-use sordini_wire::message::describe_quorum::DescribeQuorumRequest;
 use std::fmt;
 
 /// How often a plan is begun anew because its controller has forgotten it.
@@ -57,21 +57,20 @@ fn foreign() -> anyhow::Error {
 
 /// The bootstrap broker forwards the request to the controller.
 fn ask(cluster: &mut Cluster, request: &BalanceRequest, operation: &str) -> Result<BalanceReply> {
-    cluster.version::<DescribeQuorumRequest>().map_err(|_| foreign())?;
-    let unknown_tags = request.to_tags();
-    let response = cluster.call(&DescribeQuorumRequest { unknown_tags, ..Default::default() })?;
-    let checked =
-        check_code(response.error_code, response.error_message.as_deref(), || operation.into());
-    // These requests have no arguments, so only the cluster can be what is invalid.
-    if let Err(error) = &checked
-        && matches!(request, BalanceRequest::Status | BalanceRequest::History)
-        && let Some(BrokerError { code: ErrorCode::INVALID_REQUEST, message, .. }) =
-            error.downcast_ref()
+    let result = commands::call(cluster.entry(), Command::Balance(request.clone()), operation);
+    // Below level 5 there is one error code. Without arguments, only the cluster can be invalid.
+    let is_bare = matches!(request, BalanceRequest::Status | BalanceRequest::History);
+    if let Err(error) = &result
+        && let Some(BrokerError { code, message, .. }) = error.downcast_ref()
+        && (*code == ErrorCode::UNSUPPORTED_VERSION
+            || is_bare && *code == ErrorCode::INVALID_REQUEST)
     {
         return Err(message.clone().map_or_else(foreign, |reason| Unsupported { reason }.into()));
     }
-    checked?;
-    BalanceReply::from_tags(&response.unknown_tags).ok_or_else(foreign)
+    match result? {
+        Some(CommandReply::Balance(reply)) => Ok(reply),
+        _ => Err(foreign()),
+    }
 }
 
 /// The mode, the nodes with their load and marks, and the unmet goals, as of the last plan. This
@@ -116,7 +115,10 @@ pub fn explain(
             Err(error)
                 if request != first
                     && restarts < RESTARTS_MAX
-                    && error_code(&error) == Some(ErrorCode::INVALID_REQUEST) =>
+                    && matches!(
+                        error_code(&error),
+                        Some(ErrorCode::RESOURCE_NOT_FOUND | ErrorCode::INVALID_REQUEST)
+                    ) =>
             {
                 (request, restarts) = (first.clone(), restarts + 1);
             }

@@ -21,15 +21,10 @@ pub use sordini_core::base::mirror::{
     Phase, PlannedTopic, Severity, TopicEnds, TopicStatus, Without,
 };
 
-use crate::{BrokerError, Cluster, ErrorCode, check_code};
+use super::commands::{self, Command, CommandReply};
+use crate::{BrokerError, Cluster, ErrorCode, error_code};
 use anyhow::Result;
-use sordini_core::base::mirror::{CREDENTIALS_TAG, from_tags, to_tags};
-use sordini_wire::message::describe_quorum::DescribeQuorumRequest;
-use sordini_wire::message::update_features::UpdateFeaturesRequest;
 use std::fmt;
-
-/// How long the controller may take to commit a command.
-const COMMAND_MS_MAX: i32 = 10_000;
 
 /// The cluster runs Kafka or an earlier release. Errors of this module can be downcast to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,14 +44,12 @@ impl std::error::Error for Unsupported {}
 
 /// All mirrors and fenced topics. The bootstrap broker forwards the request to the controller.
 pub fn overview(cluster: &mut Cluster) -> Result<MirrorOverview> {
-    cluster.version::<DescribeQuorumRequest>().map_err(|_| Unsupported)?;
-    let request = DescribeQuorumRequest { unknown_tags: to_tags(&()), ..Default::default() };
-    let response = cluster.call(&request)?;
-    if response.error_code != ErrorCode::INVALID_REQUEST.0 {
-        let message = response.error_message.as_deref();
-        check_code(response.error_code, message, || "describe the mirrors".into())?;
+    match commands::call(cluster.entry(), Command::DescribeMirrors, "describe the mirrors") {
+        Ok(Some(CommandReply::DescribeMirrors(overview))) => Ok(overview),
+        // Kafka rejects a DescribeQuorum without topics.
+        Err(error) if error_code(&error) != Some(ErrorCode::INVALID_REQUEST) => Err(error),
+        _ => Err(Unsupported.into()),
     }
-    Ok(from_tags(&response.unknown_tags).ok_or(Unsupported)?)
 }
 
 /// Sends a command once; each is safe to repeat. Only `Create` and `Update` take `properties`.
@@ -65,17 +58,16 @@ pub fn command(
     command: &MirrorCommand,
     properties: Option<&SourceProperties>,
 ) -> Result<MirrorReply> {
-    let mut unknown_tags = to_tags(command);
-    if let Some(properties) = properties {
-        // A broker that does not know the field would not redact it either.
+    let sent = Command::Mirror(command.clone());
+    if properties.is_some() && cluster.entry().common_version(sent.key()).is_none() {
+        // A broker without mirrors would not redact the credentials.
         overview(cluster)?;
-        unknown_tags.insert(CREDENTIALS_TAG, properties.encode());
     }
-    let request =
-        UpdateFeaturesRequest { timeout_ms: COMMAND_MS_MAX, unknown_tags, ..Default::default() };
-    let response = cluster.call_controller(&request)?;
-    check_code(response.error_code, response.error_message.as_deref(), || operation(command))?;
-    Ok(from_tags(&response.unknown_tags).ok_or(Unsupported)?)
+    let credentials = properties.map(SourceProperties::encode);
+    match commands::call_with(cluster.controller_link()?, sent, credentials, &operation(command))? {
+        Some(CommandReply::Mirror(reply)) => Ok(reply),
+        _ => Err(Unsupported.into()),
+    }
 }
 
 fn operation(command: &MirrorCommand) -> String {

@@ -29,7 +29,8 @@ impl TopicLimits {
     /// Fetches the limits. Kafka's defaults apply if the broker rejects DescribeConfigs.
     pub fn fetch(cluster: &mut Cluster, topic: &str) -> Result<TopicLimits> {
         let keys = ["max.message.bytes", "cleanup.policy"].map(Str::of).to_vec();
-        let configs = match crate::admin::describe_configs(cluster, topic, Some(keys)) {
+        let found = cluster.probing(|c| crate::admin::describe_configs(c, topic, Some(keys)));
+        let configs = match found {
             Ok(configs) => configs,
             Err(error) if is_disconnected(&error) => return Err(error),
             Err(_) => Vec::new(),

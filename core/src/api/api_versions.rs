@@ -20,6 +20,7 @@ use sordini_wire::error::ErrorCode;
 use sordini_wire::message::api_versions::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
+use sordini_wire::message::commands::COMMANDS_TAG;
 use sordini_wire::primitive::Str;
 
 /// The API key.
@@ -68,12 +69,12 @@ pub fn handle(
         if telemetry::is_subscribed(node.metadata()) {
             node.clients.telemetry.note_software(call.id.conn, software);
         }
-        describe(node)
+        describe(node, request.unknown_tags.as_slice().iter().any(|one| one.tag == COMMANDS_TAG))
     };
     Ok(Served::now(answer))
 }
 
-fn describe(node: &Node) -> ApiVersionsResponse {
+fn describe(node: &Node, wants_commands: bool) -> ApiVersionsResponse {
     let (range, level) = (node.local.supported_levels(), node.metadata().feature_level());
     let own = (FeatureLevel::NAME, [range.min, range.max, level].map(|level| level.0 as i16));
     let fixed = FIXED_FEATURES.map(|(name, level)| (name, [level; 3]));
@@ -81,6 +82,10 @@ fn describe(node: &Node) -> ApiVersionsResponse {
     let queues = QUEUE_FEATURES.map(|(name, level)| (name, [level; 3]));
     let queues = queues.into_iter().filter(|_| has_queues);
     let mut api_keys = all();
+    // kafka-python's admin client fails on a key that it does not know.
+    if !wants_commands || level < FeatureLevel::COMMAND_APIS {
+        api_keys.retain(|api| !ApiKey(api.api_key).is_command());
+    }
     // Some clients mishandle these APIs, so only a subscription exposes them.
     if !telemetry::is_subscribed(node.metadata()) {
         let hidden = [ApiKey::GET_TELEMETRY_SUBSCRIPTIONS.0, ApiKey::PUSH_TELEMETRY.0];

@@ -7,7 +7,10 @@
 use super::Stop;
 use super::metadata::NOT_ASKED;
 use super::refusal::Refusal;
-use crate::base::Call;
+use crate::acl::Operation;
+use crate::audit::EXPORTS;
+use crate::base::store_status::Tagged;
+use crate::base::{Call, Need};
 use crate::metadata::draft::{Admin, Broker};
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
@@ -27,6 +30,12 @@ pub fn handle(
     _call: Call,
     request: DescribeClusterRequest,
 ) -> Result<Served, Stop> {
+    if let Some(export) = String::from_tags(&request.unknown_tags)
+        && EXPORTS.contains(&export.as_str())
+        && node.rights(ctx).quiet().may_cluster(Operation::Describe)
+    {
+        ctx.request.changes.note("cluster", &export, "exported", Need::Nothing);
+    }
     let response = node.read_metadata(ctx, |admin| answer(admin, &request));
     let mut response = response.expect("it asks for no change");
     if request.include_fenced_brokers && response.error_code == 0 {

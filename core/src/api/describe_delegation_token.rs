@@ -11,8 +11,8 @@ use super::{Stop, tokens};
 use crate::acl::{CLUSTER, Kind, Operation};
 use crate::auth::Principal;
 use crate::auth::delegation::Token;
-use crate::base::Call;
 use crate::base::store_status::Tagged;
+use crate::base::{Call, Need};
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
 use sordini_btree::BTreeSet;
@@ -60,6 +60,14 @@ pub fn handle(
                 && !is_shown(&token)
         };
         response.unknown_tags = node.metadata().tokens().values().any(is_hidden).to_tags();
+    }
+    // An HMAC is its owner's password.
+    let is_foreign = |token: &&Token| !token.belongs_to(&ctx.request.principal);
+    let foreign = node.metadata().tokens().values().filter(is_shown).filter(is_foreign);
+    let ids = Vec::from_iter(foreign.map(|token| token.id.as_str()));
+    if !ids.is_empty() {
+        let detail = format!("exported the HMACs of {}", ids.join(", "));
+        ctx.request.changes.note("delegation-token", "*", detail, Need::Nothing);
     }
     Ok(Served::now(response))
 }

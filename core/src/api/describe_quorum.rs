@@ -5,18 +5,11 @@
 //! (KIP-853). Any log but the metadata's is unknown here.
 //!
 //! A node that has lost contact with the controller responds itself, with NOT_LEADER_OR_FOLLOWER
-//! and the voters that it knows. With Sordini's tagged field, any node responds with its status of
-//! the object store instead. With others, the controller answers a question about [`balance`], or
-//! describes the [`mirrors`].
-
-mod balance;
-mod mirrors;
+//! and the voters that it knows. A request with Sordini's tagged field is a command instead.
 
 use super::refusal::Refusal;
 use super::{Stop, needs_controller};
 use crate::acl::Operation;
-use crate::base::balance::BalanceRequest;
-use crate::base::store_status::Tagged;
 use crate::base::{Call, Condition};
 use crate::metadata::settings::elements;
 use crate::metadata::topics::METADATA_TOPIC;
@@ -49,25 +42,19 @@ const CLIENT_LISTENER: &str = "CLIENT";
 pub fn handle(
     node: &mut Node,
     ctx: &mut TurnContext<'_>,
-    _call: Call,
+    call: Call,
     request: DescribeQuorumRequest,
 ) -> Result<Served, Stop> {
+    if let Some(served) = super::commands::handle_tagged(node, ctx, call, &request.unknown_tags, 0)
+    {
+        return served;
+    }
     if let Err(why) = Refusal::unless_cluster(node.rights(ctx), Operation::Describe) {
         return Ok(Served::now(DescribeQuorumResponse {
             error_code: why.code.0,
             error_message: why.text(),
             ..DescribeQuorumResponse::default()
         }));
-    }
-    if <()>::from_tags(&request.unknown_tags).is_some() {
-        let unknown_tags = node.full_store_status(ctx.now.mono).to_tags();
-        return Ok(Served::now(DescribeQuorumResponse { unknown_tags, ..Default::default() }));
-    }
-    if let Some(question) = BalanceRequest::from_tags(&request.unknown_tags) {
-        return balance::handle(node, ctx, question);
-    }
-    if crate::base::mirror::from_tags::<()>(&request.unknown_tags).is_some() {
-        return mirrors::handle(node, ctx);
     }
     if !node.replicas.health.is_cut_off() {
         needs_controller(node)?;

@@ -10,9 +10,9 @@
 use super::transactions::{busy, code};
 use super::{Stop, wait_for_room};
 use crate::acl::{Kind, Operation};
-use crate::base::{Call, Needs};
+use crate::base::{Call, Need, Needs};
 use crate::node::{Node, TurnContext};
-use crate::txn::Producer;
+use crate::txn::{Producer, Status};
 use crate::waits::Served;
 use sordini_mutant::mutant;
 use sordini_wire::error::ErrorCode;
@@ -46,9 +46,17 @@ pub fn handle(
     };
     let (id_now, epoch) = (request.producer_id, request.producer_epoch);
     let known = (id_now != -1).then_some(Producer { id: id_now, epoch });
+    let mut aborted = None;
     let done = node.transact(ctx, id, |transactions, turn| {
+        // A producer that names itself aborts only its own transaction.
+        let open = transactions.get(id).filter(|saved| saved.status == Status::Ongoing);
+        aborted = open.filter(|_| known.is_none()).map(|saved| saved.producer.id);
         transactions.init(turn, id, request.transaction_timeout_ms, known)
     });
+    if let Some(producer) = aborted {
+        let detail = format!("aborted the open transaction of producer {producer}");
+        ctx.request.changes.note(Kind::TransactionalId.word(), id, detail, Need::Nothing);
+    }
     match done {
         Ok((producer, needs)) => Ok(Served::after(needs, granted(producer))),
         Err(why) => {

@@ -164,7 +164,10 @@ fn describe(
 }
 
 fn may_see(admin: &Admin<'_>, name: &str) -> bool {
-    admin.rights().may(Operation::Describe, Kind::Topic, name)
+    // Tools look at the coordinators' topics to explain a wait, and do without them.
+    let is_probe = is_internal(name) && name != crate::audit::TOPIC;
+    let rights = if is_probe { admin.rights().quiet() } else { admin.rights() };
+    rights.may(Operation::Describe, Kind::Topic, name)
 }
 
 /// Says nothing of a topic but what the asker knew already.

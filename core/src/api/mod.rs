@@ -2,7 +2,8 @@
 //!
 //! A handler is thin: it checks, calls the components and builds the response. Only handlers and
 //! response builders turn domain errors into Kafka's error codes. ApiVersions advertises what
-//! [`TABLE`] lists. The telemetry APIs are left out while no subscription exists.
+//! [`TABLE`] lists. The telemetry APIs are left out while no subscription exists, and
+//! Sordini's own unless the client asks for them.
 
 pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;
@@ -13,6 +14,7 @@ pub mod alter_replica_log_dirs;
 pub mod alter_share_group_offsets;
 pub mod alter_user_scram_credentials;
 pub mod api_versions;
+mod commands;
 pub mod consumer_group_describe;
 pub mod consumer_group_heartbeat;
 pub mod create_acls;
@@ -103,6 +105,34 @@ const FOR_OPERATORS: &str = "its workload sends the form that administrators use
 
 // `row.rs` explains the columns. Versions are those of Kafka 4.3.
 apis! {
+    commands {
+        17000 DescribeMirrors 0..=0, Describe, [31, 35, 41], none;
+        17001 CreateMirror 0..=0, Alter, [7, 31, 35, 41, 42, 44, 92],
+            (|r| Vec::from_iter(r.credentials));
+        17002 UpdateMirror 0..=0, Alter, [7, 31, 35, 41, 42, 91],
+            (|r| Vec::from_iter(r.credentials));
+        17003 DeleteMirror 0..=0, Alter, [7, 31, 35, 41, 42, 44, 91], none;
+        17004 StartMirror 0..=0, Alter, [7, 31, 35, 41, 42, 91], none;
+        17005 PauseMirror 0..=0, Alter, [7, 31, 35, 41, 42, 91], none;
+        17006 ResumeMirror 0..=0, Alter, [7, 31, 35, 41, 42, 91], none;
+        17007 StopMirror 0..=0, Alter, [7, 31, 35, 41, 42, 91], none;
+        17008 FenceTopics 0..=0, Alter, [7, 31, 35, 41, 42], none;
+        17009 UnfenceTopics 0..=0, Alter, [7, 31, 35, 41, 42], none;
+        17010 ReleaseMirror 0..=0, Alter, [7, 31, 35, 41, 42, 91], none;
+        17011 AdoptTopics 0..=0, Alter, [7, 31, 35, 41, 42, 91], none;
+        17012 SetMirrorExclusions 0..=0, Alter, [7, 31, 35, 41, 42, 91], none;
+        17013 AssumeOpenSource 0..=0, Alter, [7, 31, 35, 41, 42, 91], none;
+        17100 DescribeStore 0..=0, Describe, [31], none;
+        17101 PlanStoreMove 0..=0, Alter, [7, 31, 35, 41, 42], none;
+        17102 PlanStoreClean 0..=0, Alter, [7, 31, 35, 41, 42], none;
+        17103 PollStoreJob 0..=0, Alter, [7, 31, 35, 41, 42, 91], none;
+        17104 ExecuteStoreJob 0..=0, Alter, [7, 31, 35, 41, 42, 91], none;
+        17105 SkipChunk 0..=0, Alter, [7, 31, 35, 41, 42], none;
+        17200 DescribeBalancer 0..=0, Describe, [31, 35, 41], none;
+        17201 DescribeBalanceHistory 0..=0, Describe, [31, 35, 41], none;
+        17202 ExplainBalance 0..=0, Describe, [31, 35, 41, 42], none;
+        17203 PollBalancePlan 0..=0, Describe, [31, 35, 41, 91], none;
+    }
     // Versions 0-2 are rejected, yet advertised: librdkafka looks for them (KAFKA-18659).
     0 Produce in produce, versions 3..=13, advertised 0..=13 {
         acls: [Write TransactionalId, Write Topic],

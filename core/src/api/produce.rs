@@ -24,6 +24,7 @@ use super::Stop;
 use super::transactions::{self, Knows};
 use crate::acl::{Kind, Operation};
 use crate::audit;
+use crate::base::commands::READ_ONLY_COPY;
 use crate::base::{Call, Need};
 use crate::config::topic::Flush;
 use crate::metadata::{TopicId, TopicRef};
@@ -61,9 +62,6 @@ const TOO_MANY_PRODUCERS: &str = "the broker has reached max.producer.states: re
 
 const OVER_QUOTA: &str = "the client is over its producer_byte_rate on other connections: retry \
      on this connection after the throttle time, or raise the quota";
-
-const COPY: &str = "the topic is a mirror's read-only copy: write to its source, or cut over with \
-     `sordini mirror stop`";
 
 const FENCED: &str = "another cluster has taken the topic over: write there, or lift the fence \
      with `sordini mirror unfence`";
@@ -422,7 +420,7 @@ fn rejected(why: Rejection) -> PartitionResult {
         Rejection::DiskFull => disk_full(),
         Rejection::TooManyProducers => explained(ErrorCode::POLICY_VIOLATION, TOO_MANY_PRODUCERS),
         // Producers that have moved early retry until the cut-over.
-        Rejection::Copy => explained(ErrorCode::NOT_ENOUGH_REPLICAS, COPY),
+        Rejection::Copy => explained(ErrorCode::NOT_ENOUGH_REPLICAS, READ_ONLY_COPY),
         Rejection::Fenced => explained(ErrorCode::TOPIC_AUTHORIZATION_FAILED, FENCED),
         Rejection::CopiedProducer => explained(ErrorCode::INVALID_RECORD, COPIED_PRODUCER),
     }

@@ -10,6 +10,9 @@
 //! }
 //! ```
 //!
+//! Sordini's own APIs share a handler, and need one operation on the cluster. Their rows stand in
+//! `commands { KEY Name FIRST..=LAST, Operation, [CODE, ..], SECRETS; }`.
+//!
 //! The columns become the fields of [`Row`]; the ways to serve are in [`super::serve`]. These are
 //! compile errors: a missing column, a row without messages, messages without a row, ACLs without
 //! an `acl_test` module, and a row with neither `no_workload` nor an entry in the simulator.
@@ -54,7 +57,10 @@ pub type Secrets = fn(&Bytes) -> Option<Vec<Bytes>>;
 
 /// Declares `TABLE`.
 macro_rules! apis {
-    ($(
+    (commands {$(
+        $own_key:literal $Own:ident $own_first:literal..=$own_last:literal, $own_operation:ident,
+        $own_errors:tt, $own_secrets:tt;
+    )*} $(
         $key:literal $Api:ident in $module:ident, versions $first:literal..=$last:literal
         $(, advertised $shown_first:literal..=$shown_last:literal)? {
             acls: [$($($operation:ident $kind:ident)|+),*],
@@ -75,13 +81,25 @@ macro_rules! apis {
             secrets: apis!(@secrets $Api $secrets),
             no_workload: apis!(@first $(Some($reason),)? None,),
             serve: |node, ctx, call, body| $way(node, ctx, call, body, $($handler),+),
-        }),*];
+        },)* $(Row {
+            key: $own_key,
+            name: stringify!($Own),
+            versions: $own_first..=$own_last,
+            advertised: $own_first..=$own_last,
+            asks: &[&[(crate::acl::Operation::$own_operation, crate::acl::Kind::Cluster)]],
+            errors: &$own_errors,
+            secrets: apis!(@secrets $Own $own_secrets),
+            no_workload: Some(FOR_OPERATORS),
+            serve: commands::handle,
+        },)*];
 
         #[cfg(test)]
         pub(crate) mod acl_tests {
             /// The requests that test the ACLs of each row of the table.
-            pub const CASES: &[fn() -> Vec<crate::shard::tests::acls::Case>] =
-                &[$(super::apis!(@acl_cases $module $($($operation)+)*)),*];
+            pub const CASES: &[fn() -> Vec<crate::shard::tests::acls::Case>] = &[
+                $(super::apis!(@acl_cases $module $($($operation)+)*),)*
+                $(super::commands::acl_test::cases::<$own_key>,)*
+            ];
         }
     };
     (@first $first:expr, $($other:expr,)*) => { $first };
@@ -122,7 +140,7 @@ macro_rules! requests {
     };
 }
 
-sordini_wire::with_api_messages!(requests);
+sordini_wire::with_all_messages!(requests);
 
 #[cfg(test)]
 mod tests {

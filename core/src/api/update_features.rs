@@ -14,8 +14,6 @@ use super::refusal::Refusal;
 use super::{Stop, due, everywhere, needs_controller, wait_for_room};
 use crate::acl::Operation;
 use crate::base::Call;
-use crate::base::mirror::{self, MirrorCommand};
-use crate::base::store_status::{StoreCommand, Tagged};
 use crate::metadata::draft::Admin;
 use crate::metadata::{FeatureLevel, LevelRange, NodeId};
 use crate::node::{Node, TurnContext};
@@ -38,14 +36,12 @@ type Supported = BTreeMap<NodeId, LevelRange>;
 pub fn handle(
     node: &mut Node,
     ctx: &mut TurnContext<'_>,
-    _call: Call,
+    call: Call,
     request: UpdateFeaturesRequest,
 ) -> Result<Served, Stop> {
-    if let Some(command) = StoreCommand::from_tags(&request.unknown_tags) {
-        return command_store(node, ctx, &request, command);
-    }
-    if let Some(command) = mirror::from_tags(&request.unknown_tags) {
-        return command_mirror(node, ctx, &request, command);
+    let (tags, timeout_ms) = (&request.unknown_tags, request.timeout_ms);
+    if let Some(served) = super::commands::handle_tagged(node, ctx, call, tags, timeout_ms) {
+        return served;
     }
     let (local, peers) = (&node.local, node.peers());
     let nodes = peers.nodes().chain([local.me()]);
@@ -73,56 +69,6 @@ pub fn handle(
     });
     let (answer, due) = (response(&request, done).into(), Some(due(ctx, request.timeout_ms)));
     Ok(Served::Answer { answer, needs: everywhere(node, need), due })
-}
-
-/// Serves a command of `sordini store`.
-fn command_store(
-    node: &mut Node,
-    ctx: &mut TurnContext<'_>,
-    request: &UpdateFeaturesRequest,
-    command: StoreCommand,
-) -> Result<Served, Stop> {
-    if let Err(why) = Refusal::unless_cluster(node.rights(ctx), Operation::Alter) {
-        return Ok(Served::now(response(request, Err(why))));
-    }
-    needs_controller(node)?;
-    wait_for_room(node, ctx)?;
-    let (reply, needs) = node.command_store(ctx, command);
-    let answer = match reply {
-        Ok(reply) => UpdateFeaturesResponse { unknown_tags: reply.to_tags(), ..Default::default() },
-        Err(why) => response(request, Err(Refusal::invalid(why))),
-    };
-    Ok(Served::Answer { answer: answer.into(), needs, due: Some(due(ctx, request.timeout_ms)) })
-}
-
-/// Serves a command of `sordini mirror`, or of another cluster's cut-over.
-fn command_mirror(
-    node: &mut Node,
-    ctx: &mut TurnContext<'_>,
-    request: &UpdateFeaturesRequest,
-    command: MirrorCommand,
-) -> Result<Served, Stop> {
-    let level = node.metadata().require_level(FeatureLevel::MIRRORING, "mirroring");
-    let allowed = Refusal::unless_cluster(node.rights(ctx), Operation::Alter);
-    if let Err(why) = allowed.and(level.map_err(Refusal::invalid)) {
-        return Ok(Served::now(response(request, Err(why))));
-    }
-    needs_controller(node)?;
-    wait_for_room(node, ctx)?;
-    let credentials = mirror::credentials_of(&request.unknown_tags);
-    let reply = node.command_mirror(ctx, command, credentials);
-    let committed = node.replicas.partition(LogId::METADATA).all_committed();
-    let needs = match reply {
-        Ok(mirror::MirrorReply::Done { .. }) => everywhere(node, committed),
-        _ => committed.into(),
-    };
-    let answer = match reply {
-        Ok(reply) => {
-            UpdateFeaturesResponse { unknown_tags: mirror::to_tags(&reply), ..Default::default() }
-        }
-        Err(why) => response(request, Err(Refusal::invalid(why))),
-    };
-    Ok(Served::Answer { answer: answer.into(), needs, due: Some(due(ctx, request.timeout_ms)) })
 }
 
 /// The level to raise the cluster to, if the request is valid and changes it.

@@ -1,11 +1,14 @@
 //! The events of the audit log. `shard/audit.rs` collects them, and nothing decides by them.
 
+mod commands;
+mod mirrors;
 mod records;
 
 pub(crate) use records::changes_from;
 
 use crate::auth::Principal;
 use crate::base::Need;
+use sordini_wire::api::ApiKey;
 use sordini_wire::primitive::Str;
 use std::fmt::{Display, Write};
 use std::net::{IpAddr, Ipv4Addr};
@@ -16,6 +19,10 @@ pub const TOPIC: &str = "__sordini_audit";
 pub const WRITER: Principal = Principal { kind: Str::of("Program"), name: Str::of("audit") };
 /// The address by which an in-process connection is recognized as that of [`WRITER`].
 pub const WRITER_HOST: IpAddr = IpAddr::V4(Ipv4Addr::BROADCAST);
+
+/// What a client may announce that it exports with ordinary requests, in a tagged field of
+/// DescribeCluster.
+pub const EXPORTS: [&str; 2] = ["definitions", "diagnostics"];
 
 /// What became of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,13 +70,15 @@ pub struct AuditEvent {
     pub client: String,
     /// The HTTP caller for whom the client says that it acts.
     pub http: Option<IpAddr>,
+    /// The login with which another node has sent the request for `principal`.
+    pub via: Option<String>,
 }
 
 impl AuditEvent {
     /// An event without a resource.
     pub fn new(outcome: Outcome, principal: String, address: Option<IpAddr>) -> AuditEvent {
-        let (operation, resource, detail, client) = Default::default();
-        AuditEvent { outcome, principal, address, operation, resource, detail, client, http: None }
+        let (operation, resource, detail, client, http, via) = Default::default();
+        AuditEvent { outcome, principal, address, operation, resource, detail, client, http, via }
     }
 }
 
@@ -84,15 +93,19 @@ pub(crate) struct Change {
 
 /// The administrative changes of one request, in their order.
 #[derive(Debug, Default)]
-pub(crate) struct Changes(pub Vec<Change>);
+pub(crate) struct Changes {
+    pub all: Vec<Change>,
+    /// If the request is one of Sordini's commands: its own API, and the resource that it names.
+    pub command: Option<(ApiKey, String)>,
+}
 
 impl Changes {
     /// Consecutive changes of one resource become one event.
     pub fn note(&mut self, kind: &str, name: &str, detail: impl Display, need: Need) {
         let resource = format!("{kind}:{name}");
-        match self.0.last_mut().filter(|last| last.resource == resource && last.need == need) {
+        match self.all.last_mut().filter(|last| last.resource == resource && last.need == need) {
             Some(last) => _ = write!(last.detail, "; {detail}"),
-            None => self.0.push(Change { resource, detail: detail.to_string(), need }),
+            None => self.all.push(Change { resource, detail: detail.to_string(), need }),
         }
     }
 }

@@ -1,12 +1,14 @@
 //! Describes the metadata records of a request, so that events say what was changed and not what
 //! was asked for.
 
-use super::Changes;
+use super::{Changes, mirrors};
 use crate::acl::Acl;
 use crate::base::Need;
 use crate::config::table;
+use crate::metadata::balance::BalanceChange;
 use crate::metadata::internal::is_internal;
 use crate::metadata::mirrors::MirrorChange;
+use crate::metadata::remote::CustodyChange;
 use crate::metadata::{
     Committed, FeatureLevel, Metadata, MetadataRecord, Resource, ResourceKind, TopicId,
 };
@@ -14,7 +16,8 @@ use crate::quota::{Entity, Name};
 use sordini_btree::BTreeMap;
 use sordini_log::Offset;
 
-/// Notes the uncommitted records from an offset on.
+/// Notes the uncommitted records from an offset on. Every kind of record is named here, so that a
+/// new one does not compile without a decision about its event.
 pub(crate) fn changes_from(
     metadata: &Committed<Metadata>,
     from: Offset,
@@ -23,12 +26,19 @@ pub(crate) fn changes_from(
 ) {
     use MetadataRecord::*;
     let (mut created, mut added) = (BTreeMap::new(), BTreeMap::new());
+    // The states of mirrors and their topics that are proposed, but not committed.
+    let (mut proposed, mut entries) = (BTreeMap::new(), BTreeMap::new());
     for (at, record) in metadata.tail() {
         match record {
             TopicCreated { topic, name } => _ = created.insert(*topic, name),
             PartitionCreated { topic, partition, .. } if *at >= from => {
                 added.insert(*topic, partition + 1);
             }
+            Mirror { change } if *at < from => match &**change {
+                MirrorChange::Mirror { name, mirror } => _ = proposed.insert(name, mirror.as_ref()),
+                MirrorChange::Topic { topic, entry } => _ = entries.insert(*topic, entry),
+                _ => {}
+            },
             _ => {}
         }
     }
@@ -40,7 +50,7 @@ pub(crate) fn changes_from(
     // The broker creates its own topics on behalf of whoever needs them first.
     let is_own_topic = |name: &str| is_internal(name) && created.values().any(|new| *new == name);
     for record in own {
-        let (kind, name, detail) = match record {
+        let (kind, name, detail): (&str, String, String) = match record {
             TopicCreated { name, .. } => ("topic", name.clone(), "created".into()),
             TopicDeleted { topic } => ("topic", name_of(topic), "deleted".into()),
             PartitionCreated { topic, partition, replicas, .. } => {
@@ -93,24 +103,42 @@ pub(crate) fn changes_from(
                 ("cluster", "features".into(), format!("raised to level {level}"))
             }
             Mirror { change } => match &**change {
-                MirrorChange::Mirror { name, mirror: Some(mirror) } => {
-                    let (source, patterns) = (&mirror.source, &mirror.patterns);
-                    let detail = format!("source={source}; topics={patterns:?}");
-                    ("mirror", name.clone(), detail)
+                MirrorChange::Mirror { name, mirror } => {
+                    let before = proposed.insert(name, mirror.as_ref());
+                    let before = before.unwrap_or(metadata.mirrors().mirrors.get(name));
+                    let detail = mirror.as_ref().map(|new| mirrors::of_mirror(before, new));
+                    ("mirror", name.clone(), detail.unwrap_or_else(|| "deleted".into()))
                 }
-                MirrorChange::Mirror { name, .. } => ("mirror", name.clone(), "deleted".into()),
-                MirrorChange::Topic { topic, entry }
-                    if metadata.mirrors().phase(*topic) != Some(entry.phase) =>
-                {
-                    let detail = format!("{:?} for {}", entry.phase, entry.mirror);
-                    ("topic", name_of(topic), detail)
+                MirrorChange::Topic { topic, entry } => {
+                    let committed = metadata.mirrors().topics.get(topic);
+                    let before = entries.insert(*topic, entry).or(committed);
+                    ("topic", name_of(topic), mirrors::of_topic(before, entry))
                 }
-                _ => continue,
+                // The ACL or quota itself has a record too.
+                MirrorChange::Acl { .. } | MirrorChange::Quota { .. } => continue,
             },
-            // Bookkeeping, and consequences of the above.
-            _ => continue,
+            // Commands about the store note their effect when the operator consents.
+            Custody { change } => match **change {
+                CustodyChange::Moved { .. }
+                | CustodyChange::Lost { .. }
+                | CustodyChange::Deleted { .. } => continue,
+            },
+            ManifestUpdated { .. } => continue,
+            // No request marks a node, and the reason of a move follows its `PartitionMoves`.
+            Balance { change } => match **change {
+                BalanceChange::NodeMarked { .. } | BalanceChange::Moved { .. } => continue,
+            },
+            // A step of a reassignment, an election or a cut-over, which has its own event.
+            MembersChanged { .. } => continue,
+            // The cluster's own bookkeeping.
+            ClusterId { .. }
+            | NodeJoined { .. }
+            | PartitionCompacted { .. }
+            | ProducerIdBlock { .. }
+            | StoreClaimed { .. }
+            | CutsKept { .. } => continue,
         };
-        if kind != "topic" || !is_own_topic(&name) {
+        if !detail.is_empty() && (kind != "topic" || !is_own_topic(&name)) {
             changes.note(kind, &name, detail, need);
         }
     }

@@ -2,6 +2,7 @@
 
 mod backoff;
 pub mod balance;
+pub mod commands;
 mod condition;
 pub(crate) mod episodes;
 pub(crate) mod identity;

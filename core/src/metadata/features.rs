@@ -50,6 +50,8 @@ impl FeatureLevel {
     pub const ACL_SUBNETS: FeatureLevel = FeatureLevel(5);
     /// ACLs and `super.users` match the groups of a token, which forwarded requests carry.
     pub const ACL_GROUPS: FeatureLevel = FeatureLevel(5);
+    /// Sordini's commands are APIs of their own, which earlier controllers would not serve.
+    pub const COMMAND_APIS: FeatureLevel = FeatureLevel(5);
     /// The highest level that this build supports. Nothing may be gated on it, because it moves.
     pub const LATEST: FeatureLevel = FeatureLevel(5);
 

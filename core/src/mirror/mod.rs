@@ -25,6 +25,7 @@ pub(crate) use env::Env;
 pub(crate) use offsets::{Asker, CopiedGroup};
 pub(crate) use port::Port;
 
+use crate::base::commands::CommandError;
 use crate::base::mirror::messages::{MirrorMessage, NodeReport};
 use crate::base::mirror::{MirrorCommand, MirrorOverview, MirrorReply, Phase};
 use crate::context::Local;
@@ -207,7 +208,7 @@ impl Mirrors {
         env: &mut Env<'_, '_>,
         command: MirrorCommand,
         credentials: Option<Bytes>,
-    ) -> Result<MirrorReply, String> {
+    ) -> Result<MirrorReply, CommandError> {
         let director = Director::current(&mut self.director, env).expect("the caller leads");
         director.command(env, &mut self.keyring, command, credentials)
     }

@@ -1,6 +1,7 @@
 //! Routes between mirrors, their sources, the controller and the group coordinators.
 
 use super::{Lent, Node};
+use crate::base::commands::CommandError;
 use crate::base::mirror::{MirrorCommand, MirrorOverview, MirrorReply};
 use crate::context::{Stage, TurnContext};
 use crate::controller::Drafting;
@@ -82,7 +83,7 @@ impl Node {
         ctx: &mut TurnContext<'_>,
         command: MirrorCommand,
         credentials: Option<Bytes>,
-    ) -> Result<MirrorReply, String> {
+    ) -> Result<MirrorReply, CommandError> {
         let (mirrors, _, mut env) = self.lend_mirrors(ctx);
         mirrors.command(&mut env, command, credentials)
     }

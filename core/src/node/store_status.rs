@@ -2,6 +2,7 @@
 
 use super::{Lent, Node};
 use crate::base::Needs;
+use crate::base::commands::CommandError;
 use crate::base::store_status::{Finding, FindingKind, StoreCommand, StoreReply, StoreStatus};
 use crate::context::{Stage, TurnContext};
 use crate::maintenance::tiering::skip;
@@ -59,7 +60,7 @@ impl Node {
         &mut self,
         ctx: &mut TurnContext<'_>,
         command: StoreCommand,
-    ) -> (Result<StoreReply, String>, Needs) {
+    ) -> (Result<StoreReply, CommandError>, Needs) {
         if let StoreCommand::Skip { topic, partition, offset, key } = &command {
             let at = (topic.as_str(), *partition, *offset);
             let remains = self.maintenance.tiering.remains(&self.replicas, ctx.now.mono, at);
@@ -71,7 +72,10 @@ impl Node {
                 ctx.request.changes.note("topic", topic, what, need);
             }
             let everywhere = self.controller.propagation_need(&self.replicas, &self.local);
-            return (reply, [need].into_iter().chain(everywhere).collect());
+            return (
+                reply.map_err(CommandError::from),
+                [need].into_iter().chain(everywhere).collect(),
+            );
         }
         let (Lent { tiering, replicas, .. }, mut cx) = self.lend(ctx);
         (tiering.command(replicas, &mut cx, command), Needs::default())

@@ -251,7 +251,7 @@ impl Frame {
     /// Whether it has passwords, which no trace may show or hash.
     pub fn is_secret(&self) -> bool {
         // The API table is in a higher layer; a test there compares it with this list.
-        const KEYS: [ApiKey; 7] = [
+        const KEYS: [ApiKey; 9] = [
             ApiKey::ALTER_CONFIGS,
             ApiKey::SASL_AUTHENTICATE,
             ApiKey::RENEW_DELEGATION_TOKEN,
@@ -259,6 +259,8 @@ impl Frame {
             ApiKey::INCREMENTAL_ALTER_CONFIGS,
             ApiKey::ALTER_USER_SCRAM_CREDENTIALS,
             ApiKey::UPDATE_FEATURES,
+            ApiKey::CREATE_MIRROR,
+            ApiKey::UPDATE_MIRROR,
         ];
         let Frame::Request { request, .. } = self else {
             return matches!(self, Frame::Credentials { .. });

@@ -8,6 +8,7 @@ pub mod produce;
 mod unknown_outcome;
 
 use crate::base::Call;
+use crate::base::commands::{self, CommandResult};
 use crate::counts::Errors;
 use crate::fetch::ReadError;
 use crate::seam::{Body, Part};
@@ -43,6 +44,8 @@ macro_rules! responses {
             $($Api(stored!($Api, message::$module::$Response)),)*
             /// Record batches that lie in files are named by their place in the list.
             Fetch(FetchResponse, Vec<Part>),
+            /// Of any of Sordini's own commands. The request's API selects its encoding.
+            Command(Box<CommandResult>),
         }
 
         $(impl From<message::$module::$Response> for Response {
@@ -60,6 +63,7 @@ macro_rules! responses {
                         encode::<message::$module::$Response>(call, response, &[])
                     })*
                     Response::Fetch(response, files) => encode(call, response, files),
+                    Response::Command(result) => encode_command(call, result),
                 }
             }
 
@@ -69,6 +73,11 @@ macro_rules! responses {
                         errors::visit::<message::$module::$Response>(call, response, errors)
                     })*
                     Response::Fetch(response, _) => errors::visit(call, response, errors),
+                    Response::Command(result) => {
+                        if let Err(error) = &**result {
+                            errors.add(call.key, error.code_in(ApiKey(call.key)).0);
+                        }
+                    }
                 }
             }
         }
@@ -112,6 +121,13 @@ fn encode<M: Message>(call: Call, message: &M, files: &[Part]) -> Result<Body, E
     let mut out = begin_frame::<M>(call);
     message.encode(&mut out, call.version);
     end_frame(out, files)
+}
+
+fn encode_command(call: Call, result: &CommandResult) -> Result<Body, EncodeError> {
+    // Commands and their carriers are flexible in all versions, so they have the same header.
+    let mut out = begin_frame::<message::commands::DescribeStoreResponse>(call);
+    commands::encode_response(result, ApiKey(call.key), call.version, &mut out);
+    end_frame(out, &[])
 }
 
 /// A frame with the header of a response.

@@ -60,6 +60,9 @@ impl Response {
                     (why.code(ErrorCode::NOT_CONTROLLER), None);
                 response.results.clear();
             }
+            Response::Command(result) => {
+                **result = Err(ErrorCode(why.code(ErrorCode::NOT_CONTROLLER)).into());
+            }
             _ => return false,
         }
         true

@@ -3,6 +3,7 @@
 //! The node that serves a request reports it, so a forwarded one appears once.
 
 use super::Shard;
+use crate::acl::Operation;
 use crate::api::{self, Head, Stop};
 use crate::audit::{AuditEvent, Change, Outcome, changes_from};
 use crate::auth::Principal;
@@ -26,6 +27,12 @@ use std::fmt;
 /// Commits from outside a group that follow each other within this time are those of a consumer
 /// with manual assignment, and not resets, ms.
 const COMMIT_SERIES_MS: u64 = 60_000;
+/// The groups for which one connection's series are remembered, and the longest name among several.
+const SERIES_MAX: usize = 1000;
+const SERIES_NAME_BYTES_MAX: usize = 300;
+
+/// By group: the HTTP request and the time of the last commit from outside it.
+type Series = BTreeMap<String, (Option<Vec<u8>>, Mono)>;
 
 /// See the module.
 #[derive(Clone, Default)]
@@ -34,8 +41,7 @@ pub(super) struct Trail {
     is_turn_over: bool,
     /// Accepted changes that are not committed yet.
     pending: Vec<(Need, AuditEvent)>,
-    /// The group, HTTP request and time of each connection's last commit from outside a group.
-    commits: BTreeMap<ConnId, (String, Option<Vec<u8>>, Mono)>,
+    commits: BTreeMap<ConnId, Series>,
 }
 
 /// It decides nothing, and a replay has no login names, so it stays out of the digest.
@@ -61,7 +67,12 @@ impl Shard {
         if !matches!(served, Ok(_) | Err(Stop::Close(_))) {
             return;
         }
-        self.audit.denial(ctx, frame);
+        let Some((operation, ..)) = ctx.request.denials.first() else { return };
+        let header = header(frame);
+        if is_probe(&header, *operation) {
+            return;
+        }
+        self.audit.denial(&self.node, ctx, &header);
         let Some(denial) = ctx.request.denials.take() else { return };
         self.refusals.denied_requests += 1;
         let address =
@@ -114,19 +125,16 @@ impl Trail {
             let need = node.replicas.partition(LogId::METADATA).all_committed();
             changes_from(node.metadata(), before, need, &mut ctx.request.changes);
         }
-        let changes = std::mem::take(&mut ctx.request.changes.0);
+        let changes = std::mem::take(&mut ctx.request.changes.all);
         let Some(first) = changes.first() else { return };
         let header = header(frame);
         if header.request_api_key == OffsetCommitRequest::API_KEY {
-            let (origin, now) = (header.origin().map(<[u8]>::to_vec), ctx.now.mono);
-            let last = self.commits.insert(conn, (first.resource.clone(), origin.clone(), now));
-            if last.is_some_and(|(group, known, at)| {
-                group == first.resource && known == origin && now < at.after_ms(COMMIT_SERIES_MS)
-            }) {
+            let series = self.commits.entry(conn).or_default();
+            if continues(series, &first.resource, header.origin(), ctx.now.mono) {
                 return;
             }
         }
-        let accepted = event(Outcome::Accepted, ctx, &header);
+        let accepted = event(Outcome::Accepted, node, ctx, &header);
         for Change { resource, detail, need } in changes {
             let event = AuditEvent { resource, detail, ..accepted.clone() };
             self.pending.push((need, event.clone()));
@@ -142,7 +150,7 @@ impl Trail {
         let mut changes = crate::audit::Changes::default();
         let need = node.replicas.partition(LogId::METADATA).all_committed();
         changes_from(node.metadata(), before, need, &mut changes);
-        for Change { resource, detail, need } in changes.0 {
+        for Change { resource, detail, need } in changes.all {
             let accepted = AuditEvent::new(Outcome::Accepted, "Program:mirror".into(), None);
             let event = AuditEvent { operation: "mirror".into(), resource, detail, ..accepted };
             self.pending.push((need, event.clone()));
@@ -150,13 +158,15 @@ impl Trail {
         }
     }
 
-    fn denial(&mut self, ctx: &TurnContext<'_>, frame: &Bytes) {
+    fn denial(&mut self, node: &Node, ctx: &TurnContext<'_>, header: &RequestHeader) {
         let Some((operation, kind, name)) = ctx.request.denials.first() else { return };
-        self.events.push(AuditEvent {
-            resource: format!("{}:{name}", kind.word()),
-            detail: format!("lacks the permission to {}", operation.word()),
-            ..event(Outcome::Denied, ctx, &header(frame))
-        });
+        let lack = format!("lacks the permission to {}", operation.word());
+        let (resource, detail) = match &ctx.request.changes.command {
+            Some((_, resource)) => (resource.clone(), format!("{lack} the {}", kind.word())),
+            None => (format!("{}:{name}", kind.word()), lack),
+        };
+        let denied = event(Outcome::Denied, node, ctx, header);
+        self.events.push(AuditEvent { resource, detail, ..denied });
     }
 
     /// `user` is the name that the client has claimed.
@@ -182,14 +192,87 @@ fn header(frame: &Bytes) -> RequestHeader {
     api::peek(frame).ok().and_then(decode).unwrap_or_default()
 }
 
-fn event(outcome: Outcome, ctx: &TurnContext<'_>, header: &RequestHeader) -> AuditEvent {
-    let (request, http) = (&ctx.request, header.origin_address());
+/// Remembers a commit from outside a group. Returns whether it continues a series.
+fn continues(series: &mut Series, group: &str, origin: Option<&[u8]>, now: Mono) -> bool {
+    let last = series.remove(group);
+    if group.len() > SERIES_NAME_BYTES_MAX {
+        series.clear();
+    } else if series.len() >= SERIES_MAX {
+        series.retain(|_, (_, at)| now < at.after_ms(COMMIT_SERIES_MS));
+    }
+    if series.len() < SERIES_MAX {
+        series.insert(group.to_owned(), (origin.map(<[u8]>::to_vec), now));
+    }
+    last.is_some_and(|(known, at)| {
+        known.as_deref() == origin && now < at.after_ms(COMMIT_SERIES_MS)
+    })
+}
+
+/// Whether the client does without what it was denied. Any client can claim that, so it never
+/// counts for an attempt to change something or to read records.
+fn is_probe(header: &RequestHeader, denied: Operation) -> bool {
+    let api = api::row(header.request_api_key).map_or("", |row| row.name);
+    let lookups = ["Describe", "List", "Metadata", "OffsetFetch", "FindCoordinator"];
+    header.intent().is_probe
+        && matches!(denied, Operation::Describe | Operation::DescribeConfigs)
+        && lookups.iter().any(|word| api.contains(word))
+}
+
+fn event(
+    outcome: Outcome,
+    node: &Node,
+    ctx: &TurnContext<'_>,
+    header: &RequestHeader,
+) -> AuditEvent {
+    let (request, http, rights) = (&ctx.request, header.origin_address(), node.rights(ctx));
+    // A node is `PROGRAM` to itself, but logs in at the others. Only a login with the same
+    // unlimited rights may stand for it, and stays in the event.
+    let is_own = request.principal == Principal::PROGRAM;
+    let is_trusted = !rights.are_checked() || rights.is_super_user();
+    let is_relayed = !is_own && is_trusted && header.intent().is_of_node;
+    let (principal, via) = match is_relayed {
+        true => (Principal::PROGRAM.to_string(), Some(request.principal.to_string())),
+        false => (request.principal.to_string(), None),
+    };
     // The HTTP server's own connections have no address of their own.
-    let address = http.filter(|_| request.principal == Principal::PROGRAM).or(request.client.host);
+    let address = http.filter(|_| is_own).or(request.client.host);
+    let key = request.changes.command.as_ref().map_or(header.request_api_key, |(key, _)| key.0);
     AuditEvent {
-        operation: api::row(header.request_api_key).map_or("", |row| row.name).into(),
+        operation: api::row(key).map_or("", |row| row.name).into(),
         client: request.client.id.to_string(),
         http,
-        ..AuditEvent::new(outcome, request.principal.to_string(), address)
+        via,
+        ..AuditEvent::new(outcome, principal, address)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sordini_wire::message::header::Intent;
+
+    #[test]
+    fn commits_for_several_groups_in_turn_are_one_series_each() {
+        let mut series = Series::default();
+        let seen = ["a", "b", "a", "b"].map(|group| continues(&mut series, group, None, Mono(0)));
+        assert_eq!(seen, [false, false, true, true]);
+        assert!(!continues(&mut series, "a", None, Mono(0).after_ms(COMMIT_SERIES_MS)));
+        (0..2 * SERIES_MAX).for_each(|n| _ = continues(&mut series, &n.to_string(), None, Mono(0)));
+        assert_eq!(series.len(), SERIES_MAX);
+    }
+
+    #[test]
+    fn a_probe_hides_only_lookups() {
+        let hides = |key: ApiKey, denied| {
+            let mut header = RequestHeader { request_api_key: key.0, ..Default::default() };
+            let mut intent = Intent::default();
+            intent.is_probe = true;
+            header.set_intent(intent);
+            is_probe(&header, denied)
+        };
+        assert!(hides(ApiKey::METADATA, Operation::Describe));
+        assert!(!hides(ApiKey::METADATA, Operation::Create));
+        assert!(!hides(ApiKey::DELETE_TOPICS, Operation::Describe));
+        assert!(!hides(ApiKey::FETCH, Operation::Read));
     }
 }

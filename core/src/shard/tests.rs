@@ -3,6 +3,7 @@
 pub(crate) mod acls;
 mod admin;
 mod answers;
+mod commands;
 mod compaction;
 mod coordinators;
 mod entry;

@@ -29,10 +29,16 @@ pub struct Api {
 }
 
 impl ApiKey {
-    /// The row of this key, if Kafka 4.4 has it.
+    /// The row of this key, if Kafka 4.4 or Sordini has it.
     pub fn api(self) -> Option<&'static Api> {
-        let found = APIS.binary_search_by_key(&self, |api| api.key).ok()?;
-        Some(&APIS[found])
+        let table = if self.is_command() { COMMANDS } else { APIS };
+        let found = table.binary_search_by_key(&self, |api| api.key).ok()?;
+        Some(&table[found])
+    }
+
+    /// Whether it is in the range of Sordini's own APIs.
+    pub const fn is_command(self) -> bool {
+        matches!(self.0, 17_000..18_000)
     }
 }
 
@@ -74,7 +80,7 @@ pub fn response_header_version(key: ApiKey, version: i16) -> Option<i16> {
 }
 
 macro_rules! apis {
-    ($(
+    ($(#[$doc:meta])* $table:ident: $(
         $key:literal $name:ident $constant:ident [$min:literal - $max:literal]
         stable $stable:literal flexible [$($flexible:tt)*];
     )*) => {
@@ -85,8 +91,8 @@ macro_rules! apis {
             )*
         }
 
-        /// All APIs of Kafka 4.4, ascending by key.
-        pub static APIS: &[Api] = &[$(
+        $(#[$doc])*
+        pub static $table: &[Api] = &[$(
             Api {
                 key: ApiKey::$constant,
                 name: stringify!($name),
@@ -99,6 +105,8 @@ macro_rules! apis {
 }
 
 apis! {
+    /// All APIs of Kafka 4.4, ascending by key.
+    APIS:
     0 Produce PRODUCE [3-13] stable 13 flexible [9+];
     1 Fetch FETCH [4-18] stable 18 flexible [12+];
     2 ListOffsets LIST_OFFSETS [1-11] stable 11 flexible [6+];
@@ -190,4 +198,33 @@ apis! {
     92 DeleteShareGroupOffsets DELETE_SHARE_GROUP_OFFSETS [0-0] stable 0 flexible [0+];
     93 StreamsGroupTopologyDescriptionUpdate STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE [0-0] stable 0 flexible [0+];
     94 UnregisterController UNREGISTER_CONTROLLER [0-0] stable 0 flexible [0+];
+}
+
+apis! {
+    /// Sordini's own APIs, ascending by key.
+    COMMANDS:
+    17000 DescribeMirrors DESCRIBE_MIRRORS [0-0] stable 0 flexible [0+];
+    17001 CreateMirror CREATE_MIRROR [0-0] stable 0 flexible [0+];
+    17002 UpdateMirror UPDATE_MIRROR [0-0] stable 0 flexible [0+];
+    17003 DeleteMirror DELETE_MIRROR [0-0] stable 0 flexible [0+];
+    17004 StartMirror START_MIRROR [0-0] stable 0 flexible [0+];
+    17005 PauseMirror PAUSE_MIRROR [0-0] stable 0 flexible [0+];
+    17006 ResumeMirror RESUME_MIRROR [0-0] stable 0 flexible [0+];
+    17007 StopMirror STOP_MIRROR [0-0] stable 0 flexible [0+];
+    17008 FenceTopics FENCE_TOPICS [0-0] stable 0 flexible [0+];
+    17009 UnfenceTopics UNFENCE_TOPICS [0-0] stable 0 flexible [0+];
+    17010 ReleaseMirror RELEASE_MIRROR [0-0] stable 0 flexible [0+];
+    17011 AdoptTopics ADOPT_TOPICS [0-0] stable 0 flexible [0+];
+    17012 SetMirrorExclusions SET_MIRROR_EXCLUSIONS [0-0] stable 0 flexible [0+];
+    17013 AssumeOpenSource ASSUME_OPEN_SOURCE [0-0] stable 0 flexible [0+];
+    17100 DescribeStore DESCRIBE_STORE [0-0] stable 0 flexible [0+];
+    17101 PlanStoreMove PLAN_STORE_MOVE [0-0] stable 0 flexible [0+];
+    17102 PlanStoreClean PLAN_STORE_CLEAN [0-0] stable 0 flexible [0+];
+    17103 PollStoreJob POLL_STORE_JOB [0-0] stable 0 flexible [0+];
+    17104 ExecuteStoreJob EXECUTE_STORE_JOB [0-0] stable 0 flexible [0+];
+    17105 SkipChunk SKIP_CHUNK [0-0] stable 0 flexible [0+];
+    17200 DescribeBalancer DESCRIBE_BALANCER [0-0] stable 0 flexible [0+];
+    17201 DescribeBalanceHistory DESCRIBE_BALANCE_HISTORY [0-0] stable 0 flexible [0+];
+    17202 ExplainBalance EXPLAIN_BALANCE [0-0] stable 0 flexible [0+];
+    17203 PollBalancePlan POLL_BALANCE_PLAN [0-0] stable 0 flexible [0+];
 }

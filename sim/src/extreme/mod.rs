@@ -30,6 +30,7 @@ use sordini_core::node::groups::OFFSETS_TOPIC;
 use sordini_core::node::transactions::TRANSACTION_TOPIC;
 use sordini_core::seam::{ConnId, ListenerId};
 use sordini_log::StorageConfig;
+use sordini_wire::api::{ApiKey, COMMANDS};
 use sordini_wire::message::incremental_alter_configs::IncrementalAlterConfigsResponse;
 use sordini_wire::message::sasl_authenticate::SaslAuthenticateRequest;
 use sordini_wire::message::sasl_handshake::SaslHandshakeRequest;
@@ -39,8 +40,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// Requests between two restarts.
 const ROUND: u64 = 500;
 const ROUNDS: u64 = 2;
+/// Requests of Sordini's own APIs. They come last, since a fence would end the others' writes.
+const COMMANDS_PER_RUN: u64 = 120;
 /// Requests of one run.
-pub const REQUESTS: u64 = ROUND * ROUNDS;
+pub const REQUESTS: u64 = ROUND * ROUNDS + COMMANDS_PER_RUN;
 
 const ACTORS: usize = 6;
 const TOPICS: [(&str, i32); 2] = [("t0", 2), ("t1", 3)];
@@ -196,7 +199,15 @@ impl Clients {
         }
         for round in 0..ROUNDS {
             for _ in 0..ROUND {
-                self.request()?;
+                self.request(None)?;
+            }
+            if round + 1 == ROUNDS {
+                self.greeted = None;
+                for _ in 0..COMMANDS_PER_RUN {
+                    let is_creation = self.chance.odds(1, 8);
+                    let any = self.chance.pick(COMMANDS).key;
+                    self.request(Some(if is_creation { ApiKey::CREATE_MIRROR } else { any }))?;
+                }
             }
             if is_audited {
                 self.cluster.await_coordinators()?;
@@ -262,15 +273,16 @@ impl Clients {
         self.receive()
     }
 
-    fn request(&mut self) -> Result<(), Failure> {
+    fn request(&mut self, command: Option<ApiKey>) -> Result<(), Failure> {
         let n = self.chance.index(ACTORS);
         let next = self.actors[n].next.filter(|_| self.chance.odds(2, 3));
         let key = match self.chance.below(12) {
             0 => actor::JOIN_GROUP,
             1 => *self.chance.pick(&[actor::CONSUMER_GROUP_HEARTBEAT, actor::INIT_PRODUCER_ID]),
             2 => *self.chance.pick(&[actor::SHARE_GROUP_HEARTBEAT, actor::STREAMS_GROUP_HEARTBEAT]),
-            _ => self.chance.pick(TABLE).key,
+            _ => self.chance.pick(&TABLE[..TABLE.len() - COMMANDS.len()]).key,
         };
+        let next = command.map(|command| command.0).or(next);
         let key = self.greeted.map(|_| SASL_AUTHENTICATE).or(next).unwrap_or(key);
         let api = sordini_core::api::row(key).expect("a served API");
         let (first, last) = (*api.versions.start(), *api.versions.end());

@@ -63,6 +63,13 @@ impl<'a> Ordinary<'a> {
             (_, "member_id") if at.api.starts_with("Share") || at.api.starts_with("Streams") => {
                 return Some(actor.transactional_id.trim_start_matches('x').to_owned());
             }
+            ("", "name") => &["mirror"],
+            (_, "source") => &["localhost:1"],
+            (_, "patterns") => &["t.*", "t0", "(a*)*b"],
+            (_, "by") => &["other"],
+            (_, "topics") if matches!(at.api, "FenceTopics" | "UnfenceTopics") => {
+                return own(&actor.topic);
+            }
             (_, "subtopology_id") => &["0"],
             (_, "process_id" | "host") if at.api.starts_with("Streams") => &["p0", "p1"],
             ("state_changelog_topics", "name") => &["changelog"],
@@ -225,7 +232,9 @@ impl<'a> Ordinary<'a> {
             (_, "active_tasks" | "standby_tasks" | "warmup_tasks" | "source_topic_regex")
             | (_, "repartition_sink_topics" | "repartition_source_topics")
             | (_, "copartition_groups") => Some(0),
-            (_, "deletions" | "configs") => Some(chance.index(2)),
+            (_, "deletions" | "configs" | "patterns" | "without") | ("AdoptTopics", "topics") => {
+                Some(chance.index(2))
+            }
             _ => Some(1),
         }
     }

@@ -103,15 +103,17 @@ macro_rules! nested {
     )* };
 }
 
-/// Whether it is a record of an internal topic, which the other codec has none of.
-fn is_record(message: &Descriptor) -> bool {
-    message.name.ends_with("Key") || message.name.ends_with("Value")
+/// Whether it is a record of an internal topic or a command, which the other codec lacks.
+fn is_only_ours(message: &Descriptor) -> bool {
+    message.name.ends_with("Key")
+        || message.name.ends_with("Value")
+        || sordini_wire::api::ApiKey(message.api_key).is_command()
 }
 
 /// Every version of a message that both know.
 fn common() -> Vec<(&'static Descriptor, Oracle, Vec<i16>)> {
     let oracles = oracles();
-    let is_known = |m: &&Descriptor| !is_record(m) && !m.name.starts_with("StreamsGroup");
+    let is_known = |m: &&Descriptor| !is_only_ours(m) && !m.name.starts_with("StreamsGroup");
     let on_the_wire = MESSAGES.iter().filter(is_known).count();
     assert_eq!(oracles.len(), on_the_wire, "every message has an oracle");
     let with_versions = |oracle: Oracle| {
@@ -246,7 +248,7 @@ fn a_published_codec_has_the_same_defaults_inside() {
 #[test]
 fn most_versions_are_compared() {
     let count = |messages: &mut dyn Iterator<Item = usize>| messages.sum::<usize>();
-    let on_the_wire = MESSAGES.iter().filter(|m| !is_record(m));
+    let on_the_wire = MESSAGES.iter().filter(|m| !is_only_ours(m));
     let all = count(&mut on_the_wire.map(|m| m.versions.clone().count()));
     let compared = count(&mut common().iter().map(|(_, _, versions)| versions.len()));
     println!("{compared} of {all} versions");

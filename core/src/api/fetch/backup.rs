@@ -10,6 +10,7 @@
 //! - [`HOLD`], on the controller: decides no compaction for `max_wait_ms`; 0 ends the hold.
 
 use crate::acl::Operation;
+use crate::base::Need;
 use crate::config::table::{self, Row};
 use crate::metadata::{Committed, Fold, Metadata, MetadataRecord, ResourceKind, TopicId};
 use crate::node::{Node, TurnContext};
@@ -145,6 +146,9 @@ fn snapshot(node: &mut Node, ctx: &mut TurnContext<'_>) -> Served {
     // Without an authorizer every client gets this far.
     let is_trusted = node.rights(ctx).are_checked();
     let omitted = if is_trusted { Vec::new() } else { remove_secrets(&mut metadata) };
+    let secrets = if is_trusted { "with" } else { "without" };
+    let detail = format!("exported the metadata, {secrets} password hashes and secret configs");
+    ctx.request.changes.note("cluster", "backup", detail, Need::Nothing);
     let mut batch = BatchBuilder::new(Codec::None);
     batch.push(ctx.now.wall.0, None, Some(&Committed::new(metadata).give()), &[]);
     omitted.iter().for_each(|what| batch.push(ctx.now.wall.0, None, Some(what.as_bytes()), &[]));

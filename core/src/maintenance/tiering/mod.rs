@@ -20,6 +20,7 @@ mod verdict;
 
 pub(crate) use custody::skip;
 
+use crate::base::commands::CommandError;
 use crate::base::scan::Periodic;
 use crate::base::store_status::{Finding, StoreCommand, StoreReply};
 use crate::context::{Context, Local, Stage, TurnContext};
@@ -154,7 +155,7 @@ impl Tiering {
         replicas: &Replicas,
         cx: &mut Context<'_, '_>,
         command: StoreCommand,
-    ) -> Result<StoreReply, String> {
+    ) -> Result<StoreReply, CommandError> {
         let judge = Judge::new(&self.cuts, &self.inherited, replicas, cx.local);
         let judge = judge.filter(|_| self.owns_store(replicas, cx.now()));
         self.custody.command(replicas, cx, judge, command)

@@ -3,6 +3,7 @@
 use super::entries::{in_phase, of_mirror, of_topic, put_all};
 use super::selector::{Selector, select};
 use super::{Director, takeover};
+use crate::base::commands::CommandError;
 use crate::base::mirror::{CREDENTIALS_BYTES_MAX, MirrorCommand, MirrorReply, Phase, Without};
 use crate::metadata::draft::Admin;
 use crate::metadata::mirrors::{Mirror, MirrorChange, MirrorTopic};
@@ -11,6 +12,7 @@ use crate::mirror::Env;
 use crate::mirror::keyring::Keyring;
 use bytes::Bytes;
 use rand_core::Rng;
+use sordini_wire::error::ErrorCode;
 
 const MIRRORS_MAX: usize = 32;
 const NAME_LEN_MAX: usize = 64;
@@ -19,7 +21,7 @@ const SOURCE_BYTES_MAX: usize = 4096;
 const ALL: &str = ".*";
 
 /// The topics that a command has changed, or why it was refused.
-type Changed = Result<Vec<String>, String>;
+type Changed = Result<Vec<String>, CommandError>;
 
 impl Director {
     pub(in crate::mirror) fn command(
@@ -28,18 +30,29 @@ impl Director {
         keyring: &mut Keyring,
         command: MirrorCommand,
         credentials: Option<Bytes>,
-    ) -> Result<MirrorReply, String> {
+    ) -> Result<MirrorReply, CommandError> {
         use MirrorCommand::*;
         if credentials.as_ref().is_some_and(|bytes| bytes.len() > CREDENTIALS_BYTES_MAX) {
-            return Err(format!("the source's properties exceed {CREDENTIALS_BYTES_MAX} bytes"));
+            return Err(
+                format!("the source's properties exceed {CREDENTIALS_BYTES_MAX} bytes").into()
+            );
+        }
+        if let Some(name) = command.mirror().filter(|_| !matches!(command, Create { .. })) {
+            find(env.controller.proposed(), name).map_err(CommandError::not_found)?;
         }
         let id = credentials.as_ref().map(|_| env.drafting.rng.next_u64());
         let (name, changed) = match command {
             Stop { name, patterns, is_forced, timeout_ms, confirmed } => {
-                return self.stop(env, &name, &patterns, (is_forced, timeout_ms), &confirmed);
+                return Ok(self.stop(
+                    env,
+                    &name,
+                    &patterns,
+                    (is_forced, timeout_ms),
+                    &confirmed,
+                )?);
             }
             Fence { topics, by, attempt } => {
-                return env.propose(|admin| takeover::fence(admin, &topics, &by, attempt));
+                return Ok(env.propose(|admin| takeover::fence(admin, &topics, &by, attempt))?);
             }
             Unfence { topics, by, attempt } => {
                 let topics =
@@ -60,7 +73,6 @@ impl Director {
                 (name, changed)
             }
             AssumeOpen { name } => {
-                find(env.controller.proposed(), &name)?;
                 self.duties.entry(name).or_default().cutover.fencer.is_source_open = true;
                 return Ok(MirrorReply::Done { topics: Vec::new() });
             }
@@ -80,7 +92,7 @@ impl Director {
                 (String::new(), env.propose(|admin| release(admin, &name, &patterns)))
             }
             Adopt { name, topics } => {
-                (String::new(), env.propose(|admin| takeover::adopt(admin, &name, &topics)))
+                (String::new(), Ok(env.propose(|admin| takeover::adopt(admin, &name, &topics))?))
             }
         };
         let topics = changed?;
@@ -129,7 +141,8 @@ fn create(
     if !(1..=NAME_LEN_MAX).contains(&name.len()) || !name.bytes().all(is_allowed) {
         return Err(format!(
             "a mirror's name has 1 to {NAME_LEN_MAX} letters, digits, '.', '_' or '-'"
-        ));
+        )
+        .into());
     }
     let (source, mirrors) = (checked_source(source)?, &admin.metadata().mirrors().mirrors);
     let mirror = match mirrors.get(name) {
@@ -140,16 +153,17 @@ fn create(
             Mirror { credentials: credentials.or(known.credentials), ..known.clone() }
         }
         Some(_) => {
-            return Err(format!(
-                "the mirror {name} exists: change it with `sordini mirror update`"
-            ));
+            let why = format!("the mirror {name} exists: change it with `sordini mirror update`");
+            return Err(CommandError::new(ErrorCode::DUPLICATE_RESOURCE, why));
         }
         None if mirrors.len() >= MIRRORS_MAX => {
-            return Err(format!("a cluster has at most {MIRRORS_MAX} mirrors: delete one"));
+            let why = format!("a cluster has at most {MIRRORS_MAX} mirrors: delete one");
+            return Err(CommandError::new(ErrorCode::POLICY_VIOLATION, why));
         }
         None => Mirror { source, credentials, throttle_bytes, without, ..Mirror::default() },
     };
-    put_all(admin, vec![of_mirror(name, mirror)]).map(|()| Vec::new())
+    put_all(admin, vec![of_mirror(name, mirror)])?;
+    Ok(Vec::new())
 }
 
 fn update(
@@ -172,12 +186,14 @@ fn update(
     }
     mirror.throttle_bytes = throttle_bytes.unwrap_or(mirror.throttle_bytes);
     mirror.credentials = credentials.or(mirror.credentials);
-    put_all(admin, vec![of_mirror(name, mirror)]).map(|()| Vec::new())
+    put_all(admin, vec![of_mirror(name, mirror)])?;
+    Ok(Vec::new())
 }
 
 fn omit(admin: &mut Admin<'_>, name: &str, without: Without) -> Changed {
     let mirror = Mirror { without, ..find(admin.metadata(), name)? };
-    put_all(admin, vec![of_mirror(name, mirror)]).map(|()| Vec::new())
+    put_all(admin, vec![of_mirror(name, mirror)])?;
+    Ok(Vec::new())
 }
 
 fn delete(admin: &mut Admin<'_>, name: &str) -> Changed {
@@ -185,10 +201,11 @@ fn delete(admin: &mut Admin<'_>, name: &str) -> Changed {
     let all = select(admin.metadata(), name, &[])?;
     let copies = all.iter().filter(|(_, entry)| entry.phase.is_copy()).count();
     if copies > 0 {
-        return Err(format!(
+        let why = format!(
             "{copies} topics are still read-only copies: cut over with `sordini mirror stop {name}`, \
              or pause the mirror and delete them"
-        ));
+        );
+        return Err(CommandError::new(ErrorCode::POLICY_VIOLATION, why));
     }
     let topics = all.iter().map(|(topic, _)| topic.name.to_string()).collect();
     put_all(admin, vec![MirrorChange::Mirror { name: name.into(), mirror: None }.into()])?;
@@ -209,7 +226,8 @@ fn start(admin: &mut Admin<'_>, name: &str, mut patterns: Vec<String>) -> Change
     }
     Selector::new(&mirror.patterns)?;
     mirror.is_paused = false;
-    put_all(admin, vec![of_mirror(name, mirror)]).map(|()| Vec::new())
+    put_all(admin, vec![of_mirror(name, mirror)])?;
+    Ok(Vec::new())
 }
 
 /// Changes a mirror, and the entries of its topics that match.
@@ -222,7 +240,7 @@ fn change_topics(
     let metadata = admin.metadata();
     let selected = select(metadata, name, patterns)?;
     if selected.is_empty() && !patterns.is_empty() {
-        return Err(no_match(name));
+        return Err(no_match(name).into());
     }
     let (mut records, mut topics): (Vec<MetadataRecord>, _) = (Vec::new(), Vec::new());
     for (topic, entry) in selected {
@@ -236,7 +254,8 @@ fn change_topics(
         }
     }
     records.push(of_mirror(name, mirror));
-    put_all(admin, records).map(|()| topics)
+    put_all(admin, records)?;
+    Ok(topics)
 }
 
 pub(super) fn no_match(name: &str) -> String {

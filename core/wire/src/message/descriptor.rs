@@ -97,4 +97,4 @@ macro_rules! descriptors {
     };
 }
 
-crate::with_api_messages!(descriptors);
+crate::with_all_messages!(descriptors);

@@ -17,8 +17,35 @@ use std::net::IpAddr;
 
 /// Sordini's tagged field of a request header: `ADDRESS NUMBER` of the HTTP request that it serves.
 const ORIGIN_TAG: u32 = 21_332;
+/// Sordini's tagged field with the bits of an [`Intent`].
+const INTENT_TAG: u32 = 21_337;
+
+/// What Sordini's client tells the audit log about a request. It grants nothing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Intent {
+    /// The client does without the response if it is denied.
+    pub is_probe: bool,
+    /// Another node sends it for itself, or for a caller with its HTTP token.
+    pub is_of_node: bool,
+}
 
 impl RequestHeader {
+    /// States the request's intent.
+    pub fn set_intent(&mut self, intent: Intent) {
+        let bits = u8::from(intent.is_probe) | u8::from(intent.is_of_node) << 1;
+        if bits != 0 {
+            self.unknown_tags.insert(INTENT_TAG, vec![bits].into());
+        }
+    }
+
+    /// What [`RequestHeader::set_intent`] has written.
+    pub fn intent(&self) -> Intent {
+        let tag = self.unknown_tags.as_slice().iter().find(|tag| tag.tag == INTENT_TAG);
+        let bits = tag.and_then(|tag| tag.data.first().copied()).unwrap_or(0);
+        Intent { is_probe: bits & 1 != 0, is_of_node: bits & 2 != 0 }
+    }
+
     /// Tells the audit log for which HTTP caller and request this is sent.
     pub fn set_origin(&mut self, address: IpAddr, number: u64) {
         self.unknown_tags.insert(ORIGIN_TAG, format!("{address} {number}").into());

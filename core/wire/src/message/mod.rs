@@ -3,6 +3,7 @@
 //! The notation is explained in [`crate::table`]; names are those of Kafka's own schemas. A new API
 //! is a file with its two tables, and a line in the list below.
 
+pub mod commands;
 mod descriptor;
 pub mod header;
 
@@ -59,7 +60,7 @@ pub trait Message: Wire {
 /// The modules here, [`MESSAGES`], the broker's `Response` enum and the comparison with a published
 /// codec are all generated from it, so none of them can miss an API.
 #[macro_export]
-macro_rules! with_api_messages { ($callback:ident) => { $callback! {
+macro_rules! with_api_messages { ($callback:ident $($more:tt)*) => { $callback! {
     Produce: produce ProduceRequest ProduceResponse;
     Fetch: fetch FetchRequest FetchResponse;
     ListOffsets: list_offsets ListOffsetsRequest ListOffsetsResponse;
@@ -137,6 +138,36 @@ macro_rules! with_api_messages { ($callback:ident) => { $callback! {
         AlterShareGroupOffsetsRequest AlterShareGroupOffsetsResponse;
     DeleteShareGroupOffsets: delete_share_group_offsets
         DeleteShareGroupOffsetsRequest DeleteShareGroupOffsetsResponse;
+    $($more)*
+} }; }
+
+/// Like [`with_api_messages`], followed by Sordini's own APIs.
+#[macro_export]
+macro_rules! with_all_messages { ($callback:ident) => { $crate::with_api_messages! { $callback
+    DescribeMirrors: commands DescribeMirrorsRequest DescribeMirrorsResponse;
+    CreateMirror: commands CreateMirrorRequest CreateMirrorResponse;
+    UpdateMirror: commands UpdateMirrorRequest UpdateMirrorResponse;
+    DeleteMirror: commands DeleteMirrorRequest DeleteMirrorResponse;
+    StartMirror: commands StartMirrorRequest StartMirrorResponse;
+    PauseMirror: commands PauseMirrorRequest PauseMirrorResponse;
+    ResumeMirror: commands ResumeMirrorRequest ResumeMirrorResponse;
+    StopMirror: commands StopMirrorRequest StopMirrorResponse;
+    FenceTopics: commands FenceTopicsRequest FenceTopicsResponse;
+    UnfenceTopics: commands UnfenceTopicsRequest UnfenceTopicsResponse;
+    ReleaseMirror: commands ReleaseMirrorRequest ReleaseMirrorResponse;
+    AdoptTopics: commands AdoptTopicsRequest AdoptTopicsResponse;
+    SetMirrorExclusions: commands SetMirrorExclusionsRequest SetMirrorExclusionsResponse;
+    AssumeOpenSource: commands AssumeOpenSourceRequest AssumeOpenSourceResponse;
+    DescribeStore: commands DescribeStoreRequest DescribeStoreResponse;
+    PlanStoreMove: commands PlanStoreMoveRequest PlanStoreMoveResponse;
+    PlanStoreClean: commands PlanStoreCleanRequest PlanStoreCleanResponse;
+    PollStoreJob: commands PollStoreJobRequest PollStoreJobResponse;
+    ExecuteStoreJob: commands ExecuteStoreJobRequest ExecuteStoreJobResponse;
+    SkipChunk: commands SkipChunkRequest SkipChunkResponse;
+    DescribeBalancer: commands DescribeBalancerRequest DescribeBalancerResponse;
+    DescribeBalanceHistory: commands DescribeBalanceHistoryRequest DescribeBalanceHistoryResponse;
+    ExplainBalance: commands ExplainBalanceRequest ExplainBalanceResponse;
+    PollBalancePlan: commands PollBalancePlanRequest PollBalancePlanResponse;
 } }; }
 
 macro_rules! modules {

@@ -34,7 +34,7 @@ fn golden_vectors_decode_to_kafkas_values_and_encode_to_its_bytes() {
     let mut files = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/golden.jsonl.gz")];
     files.extend(std::env::var_os("SORDINI_GOLDEN").map(PathBuf::from));
     let mut wrong = Vec::new();
-    let mut checked: BTreeMap<&str, usize> = MESSAGES.iter().map(|m| (m.name, 0)).collect();
+    let mut checked: BTreeMap<&str, usize> = kafkas().map(|m| (m.name, 0)).collect();
     for file in &files {
         for (number, line) in text(file).lines().enumerate() {
             let vector: Value = serde_json::from_str(line).expect("a JSON object in each line");
@@ -67,11 +67,15 @@ fn golden_vectors_cover_every_version() {
         let Some(message) = table(&vector) else { continue };
         versions.entry(message.name).or_default().push(version(&vector));
     }
-    for message in MESSAGES {
+    for message in kafkas() {
         let mut got = versions.remove(message.name).unwrap_or_default();
         got.dedup();
         assert_eq!(got, message.versions.clone().collect::<Vec<_>>(), "{}", message.name);
     }
+}
+
+fn kafkas() -> impl Iterator<Item = &'static Descriptor> {
+    MESSAGES.iter().filter(|message| !sordini_wire::api::ApiKey(message.api_key).is_command())
 }
 
 fn check(message: &Descriptor, vector: &Value) -> Result<(), String> {

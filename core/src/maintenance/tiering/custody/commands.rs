@@ -4,7 +4,7 @@ use super::Custody;
 use super::clean::Clean;
 use super::job::{Job, Task};
 use super::moving::{Move, describe};
-use crate::base::Need;
+use crate::base::commands::CommandError;
 use crate::base::store_status::{StoreCommand, StoreReply, StoreState};
 use crate::context::Context;
 use crate::maintenance::tiering::Output;
@@ -31,23 +31,22 @@ impl Custody {
         cx: &mut Context<'_, '_>,
         judge: Option<Judge<'_>>,
         command: StoreCommand,
-    ) -> Result<StoreReply, String> {
+    ) -> Result<StoreReply, CommandError> {
         let waiting = |why: String| Ok(StoreReply::Waiting { why });
         let task = match command {
-            StoreCommand::Poll { job } => return self.job(job)?.reply(),
+            StoreCommand::Poll { job } => return Ok(self.job(job)?.reply()?),
             StoreCommand::Execute { job, local_starts } => {
                 let objection = self.objection(replicas, cx);
                 let job = self.job(job)?;
                 if job.awaits_consent() {
                     if let Task::Move(task) = &mut job.task {
                         objection.map_or(Ok(()), Err)?;
-                        task.prepare(&replicas.metadata, local_starts)?;
+                        task.prepare(&replicas.metadata, local_starts.clone())?;
                     }
+                    cx.turn.request.changes.note_store_plan(&job.reply()?, &local_starts);
                     job.consent();
-                    let name = if matches!(job.task, Task::Move(_)) { "move" } else { "clean" };
-                    cx.turn.request.changes.note("store", name, "started", Need::Nothing);
                 }
-                return job.reply();
+                return Ok(job.reply()?);
             }
             StoreCommand::Skip { .. } => return Err("that command begins no job".into()),
             _ if self.job.as_ref().is_some_and(Job::is_executing) => {
@@ -78,7 +77,7 @@ impl Custody {
             }
         };
         self.is_automatic = false;
-        self.job.insert(Job::new(cx.rng.next_u64(), task)).reply()
+        Ok(self.job.insert(Job::new(cx.rng.next_u64(), task)).reply()?)
     }
 
     /// End of a turn. Returns whether a job has changed the store.
@@ -144,10 +143,10 @@ impl Custody {
         }
     }
 
-    fn job(&mut self, id: u64) -> Result<&mut Job, String> {
+    fn job(&mut self, id: u64) -> Result<&mut Job, CommandError> {
         let why =
             "the controller has changed, or another command has replaced this one; run it again";
-        self.job.as_mut().filter(|job| job.id == id).ok_or_else(|| why.into())
+        self.job.as_mut().filter(|job| job.id == id).ok_or_else(|| CommandError::not_found(why))
     }
 
     fn own_objection(&self, cx: &Context<'_, '_>) -> String {

@@ -1,45 +1,25 @@
 //! The questions of `sordini cluster balance`. Topics that the caller may not describe are shown
 //! without their names.
 
-use crate::api::refusal::Refusal;
-use crate::api::{Stop, needs_controller};
 use crate::base::balance::{BalanceReply, BalanceRequest, Blocked, Move};
+use crate::base::commands::{CommandError, CommandReply, CommandResult};
 use crate::node::{Node, TurnContext};
-use crate::waits::Served;
-use sordini_wire::error::ErrorCode;
-use sordini_wire::message::describe_quorum::DescribeQuorumResponse;
 
 /// No topic can have this name.
 const HIDDEN: &str = "<hidden>";
 
-/// Serves a request of a caller who may describe the cluster.
-pub(super) fn handle(
+/// Answers on the controller.
+pub(super) fn answer(
     node: &mut Node,
-    ctx: &mut TurnContext<'_>,
+    ctx: &TurnContext<'_>,
     question: BalanceRequest,
-) -> Result<Served, Stop> {
-    let reply = match node.check_balancer() {
-        Err(why) => Err(Refusal::invalid(why)),
-        Ok(()) if node.replicas.health.is_cut_off() => {
-            Err(Refusal::new(ErrorCode::NOT_CONTROLLER, "this node cannot reach a controller"))
-        }
-        Ok(()) => {
-            needs_controller(node)?;
-            node.answer_balance(ctx.now, question).map_err(Refusal::invalid)
-        }
-    };
-    Ok(Served::now(match reply {
-        Ok(mut reply) => {
-            let rights = node.rights(ctx);
-            hide(&mut reply, |topic| !rights.may_name_topic(topic));
-            DescribeQuorumResponse { unknown_tags: reply.to_tags(), ..Default::default() }
-        }
-        Err(why) => DescribeQuorumResponse {
-            error_code: why.code.0,
-            error_message: why.text(),
-            ..Default::default()
-        },
-    }))
+) -> CommandResult {
+    let is_poll = matches!(question, BalanceRequest::Poll { .. });
+    let refusal = |why: String| if is_poll { CommandError::not_found(why) } else { why.into() };
+    let mut reply = node.answer_balance(ctx.now, question).map_err(refusal)?;
+    let rights = node.rights(ctx);
+    hide(&mut reply, |topic| !rights.may_name_topic(topic));
+    Ok(CommandReply::Balance(reply))
 }
 
 fn hide(reply: &mut BalanceReply, is_hidden: impl Fn(&str) -> bool) {
