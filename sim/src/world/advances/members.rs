@@ -85,6 +85,8 @@ struct Group {
     /// The classic members, with their successful heartbeats since they last joined.
     classic: BTreeMap<Str, Tries>,
     has_had_classic: bool,
+    /// The longest session timeout of any of them.
+    session: Nanos,
     /// When a classic member first left since the last stored generation. As in Kafka, a failover
     /// brings it back until its session ends. A sync in the generation of that time stores nothing.
     left_at: Option<(Nanos, i32)>,
@@ -208,6 +210,7 @@ impl Groups {
             self.patient.extend(client.filter(|_| is_patient).map(|id| (id, true)));
             let (id, group) = (joiner(request, &join), self.all.entry(join.group_id).or_default());
             (group.changes, group.has_had_classic) = (group.changes + 1, true);
+            group.session = group.session.max(join.session_timeout_ms.max(0) as u64 * MS);
             group.classic.extend((!id.is_empty()).then_some((id, Tries::default())));
             return;
         }
@@ -314,9 +317,8 @@ impl Groups {
                 let wait = delay("group.initial.rebalance.delay.ms");
                 let is_back =
                     group.left_at.is_some_and(|(at, _)| at <= world.ledger.causes.failover_at);
-                if !is_back {
-                    survey.note(Party::Rebalance(name.clone()), group.changes, wait, beats);
-                }
+                let wait = wait + if is_back { group.session } else { 0 };
+                survey.note(Party::Rebalance(name.clone()), group.changes, wait, beats);
             }
         }
     }
