@@ -316,7 +316,7 @@ impl World {
         // chunk is read by itself.
         let has_many_readers = self.lively
             || self.store.losses.has(crate::store::objects::Kind::Chunk)
-            || self.nodes.iter().any(|node| node.platter.counts.bites > 0);
+            || self.nodes.iter().any(|node| node.damaged.contains_key(&log));
         let (measure, times) = if has_many_readers {
             (Measure::Rereads, 100)
         } else {
