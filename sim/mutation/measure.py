@@ -18,11 +18,12 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from generate import Mutant, Rewriter
+from survivors import Survivors
 from tqdm import tqdm
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
-SUBJECTS = ["log/src", "raft/src", "src/replicas", "src/coordinator", "src/group", "src/txn"]
+SUBJECTS = ["log/src", "raft/src", "src"]
 OPTIMIZED = ["btree", "core", "log", "raft", "sim", "sim-disk", "wire"]
 # One seed in so many runs with assertions.
 ASSERTED_ONE_IN = 4
@@ -130,6 +131,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("numbers", nargs="*", type=int, help="mutants to try; default: a sample")
     parser.add_argument("--sample", type=int, default=100, help="size of the sample")
+    parser.add_argument("--survivors", action="store_true", help="try the work list again")
     parser.add_argument("--seed", type=int, default=0, help="first seed; also draws the sample")
     parser.add_argument("--seconds", type=float, default=180, help="CPU time of the baseline")
     parser.add_argument("--limit", type=float, help="CPU time for each mutant; default: the same")
@@ -140,17 +142,22 @@ def main() -> None:
     mutants = build(work)
     if any(not 0 <= number < len(mutants) for number in args.numbers):
         parser.error(f"mutants have the numbers 0 to {len(mutants) - 1}")
+    keys = [(mutant.path, mutant.change) for mutant in mutants]
+    survivors = Survivors(HERE / "survivors.tsv", keys)
     with ThreadPoolExecutor(args.jobs) as pool:
         runs = baseline(work, args.seed, args.seconds, pool)
         reached = sorted({number for one in runs for number in one.reached})
         print(f"{len(runs)} seeds reach {len(reached)} of {len(mutants)} mutants", flush=True)
         size = min(args.sample, len(reached))
         sample = args.numbers or sorted(random.Random(args.seed).sample(reached, size))
+        if args.survivors:
+            sample = [number for number, key in enumerate(keys) if key in survivors.entries]
         hunts = pool.map(lambda number: hunt(work, number, runs, budget_s), sample)
         verdicts: Counter[str] = Counter()
         for number, (verdict, how) in zip(tqdm(sample, disable=None), hunts, strict=True):
             mutant = mutants[number]
             verdicts[verdict] += 1
+            survivors.record(keys[number], None if verdict == "found" else how or verdict)
             tqdm.write(f"{number}\t{verdict}\t{how}\t{mutant.path}:{mutant.line}\t{mutant.change}")
     print(", ".join(f"{count} {verdict}" for verdict, count in verdicts.most_common()))
 
