@@ -14,6 +14,12 @@ pub const ACCESS: TopicNo = TopicNo(u16::MAX);
 pub const ALICE: &str = "alice";
 /// The user with a PLAIN password.
 pub const BOB: &str = "bob";
+/// The user with OAuth tokens, which differ in their groups.
+pub const CAROL: &str = "carol";
+/// The key set that verifies them.
+pub const KEY_SET: &str = r#"{"keys": [
+    {"kty": "OKP", "crv": "Ed25519", "x": "lE6MjNof9IUPG9GNNy4TmV5loTk1jTacxMfbu6Bm3DI"}
+]}"#;
 
 /// The setting for Alice's password. Each password has its own iteration count, which names it.
 pub const PASSWORD: &str = "SCRAM-SHA-256 iterations of alice";
@@ -62,6 +68,12 @@ pub const ACLS: &[&str] = &[
     "deny * 128.0.0.0/1 all topic prefixed acl-",
     "deny alice localhost all topic literal *",
     "allow alice 127.0.0.1/33 all group literal *",
+    "allow carol * alter-configs topic prefixed acl-a",
+    "allow Group:ops * all topic prefixed acl-",
+    "allow Group:ops 127.0.0.1 read group literal *",
+    "allow Group:interns * alter-configs topic literal *",
+    "deny Group:interns * all topic literal acl-ab",
+    "deny Group:ops * alter-configs topic literal acl-a",
 ];
 
 /// The hosts in [`ACLS`] that include the simulated clients' address.
@@ -95,6 +107,11 @@ impl Acl {
             [(); 7].map(|()| words.next().expect("seven columns"));
         let (allows, is_prefix) = (permission == "allow", pattern == "prefixed");
         Acl { allows, user, host, operation, kind, is_prefix, name }
+    }
+
+    /// Whether its principal is a group.
+    pub fn is_of_group(&self) -> bool {
+        self.user.starts_with("Group:")
     }
 
     /// Whether every broker must refuse it: a malformed subnet, or a deny entry for a host name.
@@ -136,8 +153,22 @@ impl Ledger {
         name: &str,
         within: (i64, i64),
     ) -> Option<bool> {
+        self.is_member_authorized((user, &[]), action, name, within)
+    }
+
+    /// The same for a user with groups.
+    pub fn is_member_authorized(
+        &self,
+        (user, groups): (&str, &[&str]),
+        action: (&str, &str),
+        name: &str,
+        within: (i64, i64),
+    ) -> Option<bool> {
+        let applies = |acl: Acl| {
+            acl.matches(user, action, name) || groups.iter().any(|g| acl.matches(g, action, name))
+        };
         let (mut may_allow, mut must_allow, mut may_deny) = (false, false, false);
-        for line in ACLS.iter().filter(|line| Acl::of(line).matches(user, action, name)) {
+        for line in ACLS.iter().filter(|line| applies(Acl::of(line))) {
             let (may_exist, may_lack) = self.presence(line, within);
             match Acl::of(line).allows {
                 true => (may_allow, must_allow) = (may_allow | may_exist, must_allow | !may_lack),

@@ -89,7 +89,7 @@ fn creation(line: &'static str) -> AclCreation {
         resource_type: code(KINDS, acl.kind),
         resource_name: Str::of(acl.name),
         resource_pattern_type: 3 + i8::from(acl.is_prefix),
-        principal: format!("User:{}", acl.user).into(),
+        principal: format!("{}{}", if acl.is_of_group() { "" } else { "User:" }, acl.user).into(),
         host: Str::of(acl.host),
         operation: code(OPERATIONS, acl.operation),
         permission_type: 2 + i8::from(acl.allows),
@@ -321,10 +321,11 @@ impl Load for Access {
             _ => None,
         };
         let is_invalid = created.is_some_and(|acl| acl.is_invalid());
-        let is_subnet = created.is_some_and(|acl| acl.host.contains('/'));
+        let needs_level =
+            created.is_some_and(|acl| acl.host.contains('/') || acl.is_of_group() && !acl.allows);
         let (releases, level) = (&ctx.ledger.releases, FeatureLevel::ACL_SUBNETS);
         let outcome = match code {
-            0 if is_invalid || is_subnet && releases.drafted < level => {
+            0 if is_invalid || needs_level && releases.drafted < level => {
                 return Err(Failure::new(
                     "legal_answers",
                     format!("{act:?} cannot apply, but was accepted"),
@@ -332,7 +333,7 @@ impl Load for Access {
             }
             0 => compared.map(|()| Outcome::Success)?,
             INVALID_REQUEST if is_invalid => Outcome::Refused(code),
-            UNSUPPORTED_VERSION if is_subnet && releases.may_lack(level, asked.at) => {
+            UNSUPPORTED_VERSION if needs_level && releases.may_lack(level, asked.at) => {
                 Outcome::Refused(code)
             }
             SECURITY_DISABLED if !ctx.ledger.checks_rights => Outcome::Refused(code),

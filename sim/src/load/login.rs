@@ -1,8 +1,9 @@
-//! A user on a SASL listener: it authenticates with PLAIN or SCRAM, re-authenticates or lets its
-//! session expire, tries its permissions, and produces against its quota.
+//! A user on a SASL listener: it authenticates with PLAIN, SCRAM or OAUTHBEARER, re-authenticates
+//! or lets its session expire, tries its permissions, and produces against its quota.
 //!
 //! Each verdict must follow from what the `access` workload had set at some moment of the request.
 
+mod bearer;
 mod probes;
 
 use super::access::salted_password;
@@ -10,14 +11,16 @@ use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
-use crate::ledger::access::{ACCESS, ALICE, BOB, NAMES, PASSWORD, PASSWORDS, QUOTA};
+use crate::ledger::access::{ACCESS, ALICE, BOB, CAROL, NAMES, PASSWORD, PASSWORDS, QUOTA};
 use crate::routing::Destination;
 use crate::scenario::{BadInput, Params};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use bearer::TOKENS;
 use hmac::{Hmac, KeyInit, Mac};
 use probes::{PROBES, Probe};
 use sha2::{Digest, Sha256};
+use sordini_core::metadata::FeatureLevel;
 use sordini_wire::message::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use sordini_wire::message::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use sordini_wire::primitive::{Reader, Str};
@@ -27,7 +30,10 @@ use std::sync::Arc;
 pub const ROW: Row = Row {
     name: "login",
     about: "authenticates with SASL, re-authenticates, and tries its ACLs and its quota",
-    parameters: &[("scram", "true", "alice with SCRAM-SHA-256, or else bob with PLAIN")],
+    parameters: &[
+        ("scram", "true", "alice with SCRAM-SHA-256, or else bob with PLAIN"),
+        ("bearer", "false", "carol with OAUTHBEARER instead, and other groups at each login"),
+    ],
     make,
     draw,
 };
@@ -35,11 +41,13 @@ pub const ROW: Row = Row {
 const SESSION_MS: u64 = 500;
 pub(super) const SETTINGS: &[(&str, &str)] = &[
     ("listeners", "PLAINTEXT://:9092,SASL_PLAINTEXT://:9093"),
-    ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256"),
+    ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256,OAUTHBEARER"),
     (
         "listener.name.sasl_plaintext.plain.sasl.jaas.config",
         "org.apache.kafka.common.security.plain.PlainLoginModule required user_bob=\"secret\";",
     ),
+    ("sasl.oauthbearer.jwks.endpoint.url", "file:///simulated"),
+    ("sasl.oauthbearer.groups.claim.name", "groups"),
     ("connections.max.reauth.ms", "500"),
 ];
 
@@ -67,6 +75,9 @@ enum Stage {
 #[derive(Clone, Debug, Default)]
 struct Login {
     is_scram: bool,
+    is_bearer: bool,
+    /// Those of the latest token.
+    groups: &'static [&'static str],
     wanted: Option<(Probe, &'static str)>,
     is_asking: bool,
     stage: Stage,
@@ -81,11 +92,14 @@ struct Login {
 }
 
 fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
-    Ok(Arc::new(Login { is_scram: params.flag("scram")?.unwrap_or(true), ..Login::default() }))
+    let is_bearer = params.flag("bearer")?.unwrap_or(false);
+    let is_scram = params.flag("scram")?.unwrap_or(true) && !is_bearer;
+    Ok(Arc::new(Login { is_scram, is_bearer, ..Login::default() }))
 }
 
 fn draw(chance: &mut Chance) -> String {
-    format!("scram = {}\n", chance.odds(2, 3))
+    let kind = chance.below(5);
+    format!("scram = {}\nbearer = {}\n", kind < 2, kind > 2)
 }
 
 fn wrong(what: String) -> Failure {
@@ -112,7 +126,11 @@ fn client_final(server_first: &str, password: &str) -> String {
 
 impl Login {
     fn user(&self) -> &'static str {
-        if self.is_scram { ALICE } else { BOB }
+        match (self.is_bearer, self.is_scram) {
+            (true, _) => CAROL,
+            (_, true) => ALICE,
+            _ => BOB,
+        }
     }
 
     fn request(
@@ -125,12 +143,22 @@ impl Login {
             Stage::Authenticated => return Some(probe.request(ctx, name)),
             Stage::Handshake => {
                 (self.is_wrong, self.began_ms) = (ctx.chance.odds(1, 8), ctx.wall_ms);
-                let mechanism = Str::of(if self.is_scram { "SCRAM-SHA-256" } else { "PLAIN" });
+                self.is_wrong &= !self.is_bearer;
+                let mechanism = Str::of(match self.user() {
+                    ALICE => "SCRAM-SHA-256",
+                    BOB => "PLAIN",
+                    _ => "OAUTHBEARER",
+                });
                 return Some(ctx.ask(
                     &SaslHandshakeRequest { mechanism, ..Default::default() },
                     1,
                     0,
                 ));
+            }
+            Stage::First if self.is_bearer => {
+                let (groups, token) = *ctx.chance.pick(TOKENS);
+                self.groups = groups;
+                format!("n,,\x01auth=Bearer {token}\x01\x01")
             }
             Stage::First if self.is_scram => format!("n,,{CLIENT_FIRST}"),
             Stage::First => format!("\0{BOB}\0{}", if self.is_wrong { "wrong" } else { "secret" }),
@@ -191,10 +219,22 @@ impl Login {
     ) -> Result<Outcome, Failure> {
         let (probe, name) = self.wanted.take().expect("a request was sent");
         let (is_allowed, throttle_ms) = probe.response(asked, body)?;
+        let Some(is_allowed) = is_allowed else { return Ok(Outcome::Unknown(0)) };
         let (ledger, user, within) =
             (&*ctx.ledger, self.user(), (ctx.asked_ms(asked), ctx.wall_ms));
+        let with = |groups: &[&str]| {
+            ledger.is_member_authorized(
+                (user, groups),
+                probe.action(),
+                probe.resource(name),
+                within,
+            )
+        };
+        let (releases, level) = (&ledger.releases, FeatureLevel::ACL_GROUPS);
         let expected = match ledger.checks_rights {
-            true => ledger.is_authorized(user, probe.action(), probe.resource(name), within),
+            true if releases.drafted < level => with(&[]),
+            true if releases.may_lack(level, asked.at) && with(&[]) != with(self.groups) => None,
+            true => with(self.groups),
             false => Some(true),
         };
         let what = if expected == Some(!is_allowed) {
@@ -214,7 +254,7 @@ impl Login {
                 Outcome::Unknown(0)
             });
         };
-        Err(wrong(format!("{probe:?} of {name} by {user} {what}")))
+        Err(wrong(format!("{probe:?} of {name} by {user} in {:?} {what}", self.groups)))
     }
 }
 
@@ -228,7 +268,9 @@ impl Load for Login {
             return;
         }
         ctx.ledger.tally.begun += 1;
-        self.wanted = Some((*ctx.chance.pick(PROBES), *ctx.chance.pick(NAMES)));
+        let is_forwarded = self.is_bearer && ctx.chance.odds(1, 2);
+        let probe = if is_forwarded { Probe::AlterConfigs } else { *ctx.chance.pick(PROBES) };
+        self.wanted = Some((probe, *ctx.chance.pick(NAMES)));
         let is_due = ctx.now > self.authenticated + SESSION_MS * MS * 3 / 4;
         if self.stage == Stage::Authenticated && is_due && ctx.chance.odds(1, 2) {
             self.stage = Stage::Handshake;

@@ -41,6 +41,7 @@ const SETTINGS: &[(&str, &str)] = &[
     super::login::SETTINGS[0],
     super::login::SETTINGS[1],
     super::login::SETTINGS[2],
+    super::login::SETTINGS[3],
     ("delegation.token.secret.key", "secret"),
 ];
 const AUTHENTICATION_FAILED: i16 = 58;

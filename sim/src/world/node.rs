@@ -351,6 +351,10 @@ impl World {
         let life = node.life;
         self.tell_as(Kind::Boot, Actor::Node(id), || format!("process starts (run {life})"));
         self.deliver(id, Event::Boot);
+        let listener = sordini_core::seam::ListenerId(1);
+        if self.scenario.broker.sasl(listener).is_some_and(|sasl| sasl.keys.is_some()) {
+            self.deliver(id, Event::Keys { listener, keys: crate::ledger::access::KEY_SET.into() });
+        }
         self.threaten(id);
     }
 

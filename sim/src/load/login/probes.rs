@@ -11,6 +11,7 @@ use sordini_wire::message::describe_configs::DescribeConfigsResponse;
 use sordini_wire::message::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
 use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
 use sordini_wire::message::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use sordini_wire::message::incremental_alter_configs::IncrementalAlterConfigsResponse;
 use sordini_wire::message::metadata::MetadataResponse;
 use sordini_wire::message::produce::ProduceResponse;
 use sordini_wire::primitive::{Reader, Uuid};
@@ -26,6 +27,8 @@ pub(super) enum Probe {
     Heartbeat,
     EndTxn,
     DescribeAcls,
+    /// It is forwarded to the controller.
+    AlterConfigs,
 }
 
 /// Produce comes more often, so that it exceeds a quota.
@@ -47,6 +50,8 @@ pub(super) const PROBES: &[Probe] = {
 
 /// The errors for a denied topic, group, cluster and transactional ID.
 const DENIED: [i16; 4] = [29, 30, 31, 53];
+const TOPIC: i8 = 2;
+const UNKNOWN_TOPIC: i16 = 3;
 
 impl Probe {
     /// The operation that it needs, and the resource type.
@@ -60,6 +65,7 @@ impl Probe {
             Probe::Heartbeat => ("read", "group"),
             Probe::EndTxn => ("write", "transactional-id"),
             Probe::DescribeAcls => ("describe", "cluster"),
+            Probe::AlterConfigs => ("alter-configs", "topic"),
         }
     }
 
@@ -91,11 +97,16 @@ impl Probe {
                 0,
             ),
             Probe::DescribeAcls => ctx.ask(&all_acls(), 3, 0),
+            Probe::AlterConfigs => ctx.ask(&wire::set_configs((TOPIC, name), &[]), 1, 0),
         }
     }
 
-    /// Whether the request was authorized, and its throttle time in ms.
-    pub fn response(self, asked: &Asked, body: &mut Reader) -> Result<(bool, u64), Failure> {
+    /// Whether the request was authorized, if the response tells, and its throttle time in ms.
+    pub fn response(
+        self,
+        asked: &Asked,
+        body: &mut Reader,
+    ) -> Result<(Option<bool>, u64), Failure> {
         let (version, mut throttle_ms) = (asked.version, 0);
         let code = match self {
             Probe::Metadata => {
@@ -122,12 +133,20 @@ impl Probe {
                 .map(|g| g.error_code),
             Probe::Heartbeat => Some(wire::decoded::<HeartbeatResponse>(body, version)?.error_code),
             Probe::EndTxn => Some(wire::decoded::<EndTxnResponse>(body, version)?.error_code),
+            Probe::AlterConfigs => {
+                let response: IncrementalAlterConfigsResponse = wire::decoded(body, version)?;
+                response.responses.first().map(|resource| resource.error_code)
+            }
             Probe::DescribeAcls => {
                 Some(wire::decoded::<DescribeAclsResponse>(body, version)?.error_code)
             }
         };
         let code = code
             .ok_or_else(|| Failure::new("wire", format!("the response to {asked:?} is empty")))?;
-        Ok((!DENIED.contains(&code), throttle_ms))
+        let is_denied = DENIED.contains(&code);
+        // A controller that loses its role replaces any result by a retriable error.
+        let is_known =
+            is_denied || self != Probe::AlterConfigs || matches!(code, 0 | UNKNOWN_TOPIC);
+        Ok((is_known.then_some(!is_denied), throttle_ms))
     }
 }
