@@ -1,5 +1,6 @@
 //! `sordini acl`: who may do what.
 
+mod check;
 pub mod review;
 
 use crate::cli::BrokerArg;
@@ -20,6 +21,7 @@ use sordini_wire::primitive::Str;
 
 /// In the numbers of a filter: whatever there is.
 const WHATEVER: i8 = 1;
+const NO_RESOURCE: &str = "specify a resource: --topic, --group, --transactional-id or --cluster";
 
 /// What to do with access control lists.
 #[derive(Debug, Subcommand)]
@@ -30,6 +32,9 @@ pub enum AclCommand {
     /// List ACLs
     #[command(after_help = LIST_EXAMPLES)]
     List(ListArgs),
+    /// Show whether a user may do something, and which entry decides
+    #[command(after_help = check::EXAMPLES)]
+    Check(check::CheckArgs),
     /// Delete matching ACLs
     #[command(after_help = DELETE_EXAMPLES)]
     Delete(DeleteArgs),
@@ -38,7 +43,7 @@ pub enum AclCommand {
 /// `sordini acl add`
 #[derive(Args, Debug)]
 pub struct AddArgs {
-    /// Principal: a user name, or '*' for all users
+    /// Principal: a user name, '*' for all users, or Group:NAME for a group of OAuth tokens
     user: String,
     /// Operations, separated by commas: all, read, write, create, delete, alter, describe,
     /// cluster-action, describe-configs, alter-configs, idempotent-write
@@ -162,7 +167,8 @@ fn operation(text: &str) -> Result<Operation> {
 
 /// A principal, if only a name is given that of a user.
 fn principal(text: &str) -> String {
-    let whole = Principal::parse(text).filter(|principal| principal.kind == Principal::USER);
+    let kinds = [Principal::USER, Principal::GROUP];
+    let whole = Principal::parse(text).filter(|principal| kinds.contains(&principal.kind));
     whole.unwrap_or_else(|| Principal::user(text.to_owned())).to_string()
 }
 
@@ -171,6 +177,7 @@ pub fn run(command: AclCommand) -> Result<()> {
     match command {
         AclCommand::Add(args) => add(&args),
         AclCommand::List(args) => list(&args),
+        AclCommand::Check(args) => check::run(&args),
         AclCommand::Delete(args) => delete(&args),
     }
 }
@@ -186,7 +193,8 @@ struct Entry {
 
 impl Entry {
     fn row(&self) -> Vec<String> {
-        let user = self.principal.strip_prefix("User:").unwrap_or(&self.principal);
+        let user = self.principal.strip_prefix("User:").filter(|name| !name.starts_with("Group:"));
+        let user = user.unwrap_or(&self.principal);
         let name = match self.thing.kind {
             Kind::Cluster => String::new(),
             _ => format!(" {}{}", self.thing.name, if self.thing.is_prefix { ANY } else { "" }),
@@ -219,10 +227,7 @@ fn entry(
 
 fn add(args: &AddArgs) -> Result<()> {
     let things = args.things.all();
-    ensure!(
-        !things.is_empty(),
-        "specify a resource: --topic, --group, --transactional-id or --cluster"
-    );
+    ensure!(!things.is_empty(), NO_RESOURCE);
     let creation = |thing: &Thing, operation: Operation| AclCreation {
         resource_type: thing.kind as i8,
         resource_name: thing.name.as_str().into(),
@@ -469,6 +474,7 @@ const ADD_EXAMPLES: &str = "Examples:
   sordini acl add alice read --topic orders --group billing
   sordini acl add bob write,create --topic 'bob-*'         all topics with this prefix
   sordini acl add '*' read --topic news                    all users
+  sordini acl add Group:ops read --topic '*'               needs sasl.oauthbearer.groups.claim.name
   sordini acl add mallory all --topic '*' --deny
   sordini acl add app read --topic orders --host 10.1.0.0/16
 

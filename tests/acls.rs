@@ -136,3 +136,25 @@ fn deny_entries_are_not_deleted_silently() {
         assert_eq!(json(&format!("acl delete app --json{more}")), expected);
     }
 }
+
+#[test]
+fn a_check_names_what_decides() {
+    let dir = scratch();
+    let shell = start(dir.path(), &[ADMIN, OPEN]);
+    shell.ok("acl add app read --topic orders-*");
+    shell.ok("acl add * all --topic orders-eu --deny --host 10.0.0.0/8");
+    shell.ok("acl add Group:ops write --topic orders-*");
+    for (asked, code, why) in [
+        ("app describe --topic orders-us", 0, "allow User:app read on topic prefix \"orders-\""),
+        ("app read --topic orders-eu --host 10.1.2.3", 1, "deny User:* all"),
+        ("app read --topic orders-eu --host 192.0.2.1", 0, "allow User:app"),
+        ("app read --topic orders-eu", 1, "add --host"),
+        ("app write --topic orders-us --member-of ops", 1, "groups do not count here"),
+        ("app write --topic other", 0, "allow.everyone.if.no.acl.found"),
+        ("ANONYMOUS all --topic orders-eu", 0, "is in super.users"),
+    ] {
+        let out = shell.run(&format!("acl check {asked}"), "");
+        let said = text(&out.stdout) + &text(&out.stderr);
+        assert!(out.status.code() == Some(code) && said.contains(why), "{asked}: {said}");
+    }
+}

@@ -83,8 +83,8 @@ impl Activated {
             Activated::Unknown(why) => vec![format!("unknown: {why}")],
         };
         eprintln!(
-            "sordini: warning: these stored ACLs name a subnet, and take effect at feature level \
-             {}:",
+            "sordini: warning: these stored ACLs name a subnet or a group, and take effect at \
+             feature level {}:",
             FeatureLevel::ACL_SUBNETS
         );
         lines.iter().for_each(|line| eprintln!("  {}", visible(line)));
