@@ -10,7 +10,9 @@ use crate::{
     acl, allocator, backup, bench, check, cluster, consume, dev, dump, export, group, health,
     import, produce, serve, topic, user, watch,
 };
-use crate::{broker, client_metrics, definitions, profile, quota, schema, token, transaction};
+use crate::{
+    broker, client_metrics, definitions, login, profile, quota, schema, token, transaction,
+};
 use anyhow::{Context, Result};
 use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
@@ -93,6 +95,12 @@ enum Command {
     /// Keep the addresses and credentials of clusters under names
     #[command(subcommand, after_help = profile::SET_EXAMPLES)]
     Profile(profile::ProfileCommand),
+    /// Log in through an identity provider's web page
+    #[command(after_help = login::EXAMPLES)]
+    Login(login::LoginArgs),
+    /// Delete and revoke a profile's login
+    #[command(after_help = "Examples:\n  sordini logout --profile prod")]
+    Logout(login::ProfileArg),
     /// Write the state of a cluster to one file without secrets, for a bug report
     #[command(after_help = cluster::diagnostics::EXAMPLES)]
     Diagnostics(cluster::diagnostics::DiagnosticsArgs),
@@ -198,6 +206,8 @@ impl Cli {
             Command::ClientMetrics(command) => client_metrics::run(command),
             Command::Definitions(command) => definitions::run(command),
             Command::Profile(command) => profile::run(command),
+            Command::Login(args) => login::log_in(args),
+            Command::Logout(args) => login::log_out(args),
             Command::Diagnostics(args) => cluster::diagnostics::run(&args),
             Command::Health(args) => health::run(&args),
             Command::Produce(args) => produce::run(args),

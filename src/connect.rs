@@ -25,7 +25,7 @@ pub const BROKER_VARIABLE: &str = "SORDINI_BROKER";
 pub const CONFIG_VARIABLE: &str = "SORDINI_COMMAND_CONFIG";
 
 /// The environment variable that names a profile for all commands.
-const PROFILE_VARIABLE: &str = "SORDINI_PROFILE";
+pub const PROFILE_VARIABLE: &str = "SORDINI_PROFILE";
 
 const PROTOCOL: &str = "security.protocol";
 const PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
@@ -257,7 +257,8 @@ pub fn bootstrap(all: &Properties) -> Option<Bootstrap> {
 /// Whether a property says who the client is.
 fn is_login(key: &str) -> bool {
     let has = |words: &[&str]| words.iter().any(|word| key.contains(word));
-    let names = ["sasl.username", "ssl.key", "ssl.certificate.", "basic.auth."];
+    let names =
+        ["sasl.username", "sasl.oauthbearer.", "ssl.key", "ssl.certificate.", "basic.auth."];
     (profile::is_secret(key) || has(&names)) && !has(&["ssl.ca.", "ssl.truststore."])
 }
 

@@ -11,6 +11,7 @@
 //! | [`broker`], [`quota`], [`schema`], [`token`], [`transaction`], [`client_metrics`] | others |
 //! | [`definitions`] | topics, configs, ACLs and quotas, from one cluster to another |
 //! | [`profile`], [`registry`] | named connection settings; the client of a schema registry |
+//! | [`login`] | a person's OAuth login |
 //! | [`confirm`], [`units`] | asking before a deletion; durations and sizes in values |
 //! | [`mod@bench`] | loads on any broker, and the machine's limits beside them |
 //! | [`watch`] | whether a running cluster keeps what it acknowledges |
@@ -54,6 +55,7 @@ mod group;
 mod health;
 mod import;
 mod interrupt;
+mod login;
 mod mirror;
 #[cfg(not(all(feature = "sim", feature = "test-broker", feature = "tiered")))]
 mod missing;

@@ -8,6 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use sordini_client::client_properties::{self, Properties};
+use sordini_client::oauth;
 use std::fs::{self, DirBuilder};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
@@ -53,6 +54,15 @@ pub enum ProfileCommand {
     Delete {
         /// Name of the profile
         name: String,
+        /// Do not ask, which is the default
+        #[arg(long = "yes", short = 'y', conflicts_with = "dry_run")]
+        _yes: bool,
+        /// Only show what would be deleted
+        #[arg(long)]
+        dry_run: bool,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
 }
 
@@ -119,15 +129,33 @@ pub fn run(command: ProfileCommand) -> Result<()> {
                 Vec::from_iter(all.iter().map(|(key, value)| vec![key.clone(), value.clone()]));
             Ok(print(&if json { json_text(json!(all)) } else { table(&["key", "value"], &rows) })?)
         }
-        ProfileCommand::Delete { name } => {
-            fs::remove_file(path(&name)?)
+        ProfileCommand::Delete { name, dry_run, json, .. } => {
+            fs::symlink_metadata(path(&name)?)
                 .with_context(|| format!("cannot delete the profile {name}"))?;
-            if default_name().as_ref() == Some(&name) {
-                fs::remove_file(directory()?.join(DEFAULT))?;
+            if !dry_run {
+                delete(&name)?;
             }
-            remark(false, &format!("deleted the profile {name}\n"))
+            let verb = if dry_run { "would delete" } else { "deleted" };
+            match json {
+                true => Ok(print(&json_text(json!({ "executed": !dry_run, "targets": [name] })))?),
+                false => remark(false, &format!("{verb} the profile {name}\n")),
+            }
         }
     }
+}
+
+/// Also ends its login.
+fn delete(name: &str) -> Result<()> {
+    let mut all = load(name).unwrap_or_default();
+    all.insert(oauth::SESSION.into(), session_path(name)?);
+    fs::remove_file(path(name)?).with_context(|| format!("cannot delete the profile {name}"))?;
+    if let Err(error) = oauth::log_out(&all) {
+        warn(&crate::output::story(&error));
+    }
+    if default_name().as_deref() == Some(name) {
+        fs::remove_file(directory()?.join(DEFAULT))?;
+    }
+    Ok(())
 }
 
 /// What stands for a secret.
@@ -176,7 +204,7 @@ fn set(args: SetArgs) -> Result<()> {
         }
         warn(&format!("the profile {} has no brokers; add them with --broker", args.name));
     }
-    write_private(&path, &json_text(json!(all)))?;
+    save(&args.name, &all)?;
     remark(false, &format!("saved the profile {} in {}\n", args.name, path.display()))
 }
 
@@ -203,6 +231,16 @@ fn path(name: &str) -> Result<PathBuf> {
     let expected = "expected a profile name of letters, digits, '_' and '-'";
     ensure!(is_plain && !name.is_empty(), "{expected}, got {name:?}");
     Ok(directory()?.join("profiles").join(format!("{name}.json")))
+}
+
+/// The file with the tokens of `sordini login`.
+pub fn session_path(name: &str) -> Result<String> {
+    Ok(std::path::absolute(path(name)?.with_extension("login"))?.to_string_lossy().into_owned())
+}
+
+/// Replaces a profile's properties.
+pub fn save(name: &str, all: &Properties) -> Result<()> {
+    write_private(&path(name)?, &json_text(json!(all)))
 }
 
 /// The name that `profile use` has set.

@@ -67,8 +67,24 @@ pub struct Registry {
     agent: Agent,
     /// The one that responded last is first.
     urls: Vec<String>,
-    authorization: Option<String>,
+    authorization: Authorization,
     timeout: Duration,
+}
+
+/// Where the `Authorization` header comes from.
+enum Authorization {
+    Fixed(Option<String>),
+    /// The brokers' OAuth tokens, which expire.
+    Tokens(Security),
+}
+
+impl Authorization {
+    fn header(&self) -> Result<Option<String>> {
+        Ok(match self {
+            Authorization::Fixed(header) => header.clone(),
+            Authorization::Tokens(source) => source.access_token()?.map(|t| format!("Bearer {t}")),
+        })
+    }
 }
 
 /// A key or value as JSON text.
@@ -147,6 +163,8 @@ impl Registry {
                 (Some(ureq::Error::Timeout(ureq::Timeout::Connect)), _) => true,
                 (Some(ureq::Error::ConnectionFailed | ureq::Error::HostNotFound), _) => true,
                 (_, Some(Refused { status: 503, .. })) => true,
+                // The identity provider may be unavailable.
+                (None, None) => sordini_client::is_disconnected(&error),
                 _ => false,
             };
             attempts += 1;
@@ -165,7 +183,7 @@ impl Registry {
     fn attempt(&self, method: &str, path: &str, body: Option<&Value>) -> Result<Vec<u8>> {
         let url = &self.urls[0];
         let mut request = Request::builder().method(method).uri(format!("{url}{path}"));
-        if let Some(authorization) = &self.authorization {
+        if let Some(authorization) = self.authorization.header()? {
             request = request.header("Authorization", authorization);
         }
         let response = match body.map(Value::to_string) {
@@ -200,7 +218,7 @@ fn tls_settings(all: &Properties) -> Result<Security> {
     Security::from_properties(&merged).context("in the TLS settings for the registry")
 }
 
-fn authorization(all: &Properties, uris: &[Uri]) -> Result<Option<String>> {
+fn authorization(all: &Properties, uris: &[Uri]) -> Result<Authorization> {
     let get =
         |key: &str| all.get(&format!("{PREFIX}{key}")).or(all.get(key)).filter(|v| !v.is_empty());
     let basic = |login: &str| format!("Basic {}", STANDARD.encode(login));
@@ -208,7 +226,8 @@ fn authorization(all: &Properties, uris: &[Uri]) -> Result<Option<String>> {
         Some("SASL_INHERIT") => {}
         None | Some("USER_INFO") => {
             let bearer = get(TOKEN).map(|token| format!("Bearer {token}"));
-            return Ok(bearer.or_else(|| get(USER_INFO).map(|login| basic(login))));
+            let header = bearer.or_else(|| get(USER_INFO).map(|login| basic(login)));
+            return Ok(Authorization::Fixed(header));
         }
         Some(other) => bail!("{SOURCE}={other}: expected USER_INFO or SASL_INHERIT"),
     }
@@ -224,8 +243,9 @@ fn authorization(all: &Properties, uris: &[Uri]) -> Result<Option<String>> {
     );
     match security.credentials() {
         Some(Credentials::Password { user, password }) => {
-            Ok(Some(basic(&format!("{user}:{password}"))))
+            Ok(Authorization::Fixed(Some(basic(&format!("{user}:{password}")))))
         }
+        None if security.mechanism().is_some() => Ok(Authorization::Tokens(security.clone())),
         _ => bail!("{SOURCE}=SASL_INHERIT needs security.protocol=SASL_... and a password"),
     }
 }
