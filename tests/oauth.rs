@@ -16,6 +16,8 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
+use sordini_client::{ClientConfig, Cluster, Connection, Security};
+use sordini_wire::message::describe_acls::DescribeAclsRequest;
 use sordini_wire::message::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use sordini_wire::message::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use std::io::{self, Read, Write};
@@ -24,7 +26,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// An HTTP server that gives the same response to every request, and accepts CONNECT.
 struct Provider {
@@ -115,9 +117,14 @@ fn key_set(id: u8) -> String {
 
 /// A token of `user` that is signed by this key.
 fn token(user: &str, id: u8) -> String {
+    member_token(user, &[], id)
+}
+
+fn member_token(user: &str, groups: &[&str], id: u8) -> String {
+    let claims = json!({"sub": user, "groups": groups, "aud": "kafka", "exp": 1_u64 << 33});
     let part = |json: Value| URL_SAFE_NO_PAD.encode(json.to_string());
     let header = part(json!({"alg": "EdDSA", "kid": id.to_string()}));
-    let signed = header + "." + &part(json!({"sub": user, "aud": "kafka", "exp": 1_u64 << 33}));
+    let signed = header + "." + &part(claims);
     let signature = URL_SAFE_NO_PAD.encode(key(id).sign(signed.as_bytes()));
     format!("{signed}.{signature}")
 }
@@ -320,4 +327,51 @@ fn keys_rotate_in_a_cluster_with_a_node_down() {
         assert_eq!(login(node, 2).unwrap().create("t").expect("it is served"), 1);
         assert!(login(node, 1).is_none());
     }
+}
+
+#[test]
+fn a_connection_renews_its_groups_with_requests_in_flight() {
+    let (dir, provider) = (scratch(), Provider::start(ok(&key_set(1)), None));
+    let settings = "--set connections.max.reauth.ms=8000 --set super.users=Group:ops \
+                    --set sasl.oauthbearer.groups.claim.name=groups";
+    let settings = Vec::from_iter(settings.split(' '));
+    let broker = start(&dir.path().join("data"), &provider.url(), &settings, &[]);
+    until("the key", || login(&broker, 1).is_some());
+    let file = path(dir.path(), "token");
+    let keys = [
+        ("security.protocol", "SASL_PLAINTEXT".to_owned()),
+        ("sasl.mechanism", "OAUTHBEARER".to_owned()),
+        ("sasl.oauthbearer.token.endpoint.url", format!("file://{file}")),
+    ];
+    let security = Security::from_properties(&keys.map(|(k, v)| (k.to_owned(), v)).into()).unwrap();
+    std::fs::write(&file, member_token("bob", &["ops"], 1)).unwrap();
+    let address = broker.addr.to_string().parse().unwrap();
+    let mut link = Connection::open(&address, &security, DEADLINE).unwrap();
+    let request = DescribeAclsRequest {
+        resource_type_filter: 1,
+        pattern_type_filter: 1,
+        operation: 1,
+        permission_type: 1,
+        ..Default::default()
+    };
+    assert_eq!(link.call(&request).unwrap().error_code, 0);
+    std::fs::write(&file, token("bob", 1)).unwrap();
+    let mut in_flight = link.send(&request, 3).unwrap();
+    until("the group to be gone", || {
+        let oldest = std::mem::replace(&mut in_flight, link.send(&request, 3).unwrap());
+        link.receive::<DescribeAclsRequest>(oldest).unwrap().error_code == 31
+    });
+}
+
+#[test]
+fn a_silent_bootstrap_broker_is_not_waited_for() {
+    let dir = scratch();
+    let (silent, broker) =
+        (TcpListener::bind("127.0.0.1:0").unwrap(), Broker::start(dir.path(), &[]));
+    let both = format!("{},{}", silent.local_addr().unwrap(), broker.addr).parse().unwrap();
+    Cluster::connect(&both, ClientConfig { timeout: 2 * DEADLINE, ..Default::default() }).unwrap();
+    // An attempt that had timed out would have closed its connection.
+    let (mut first, _) = silent.accept().unwrap();
+    first.set_read_timeout(Some(Duration::from_millis(10))).unwrap();
+    assert_eq!(first.read_to_end(&mut Vec::new()).unwrap_err().kind(), io::ErrorKind::WouldBlock);
 }

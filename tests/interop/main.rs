@@ -12,6 +12,7 @@ mod backup;
 mod clients;
 mod console;
 mod groups;
+mod identity;
 mod java;
 mod monitoring;
 mod orders;
