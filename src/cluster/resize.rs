@@ -196,10 +196,11 @@ pub fn decommission(args: &DecommissionArgs) -> Result<()> {
          down or are cordoned. Start, uncordon or add a node",
         count(stuck as u64, "partition")
     );
+    let planned = advice::decommission(&mut cluster, timeout, &survey, node).inspect_err(|error| {
+        eprintln!("warning: the controller may choose other nodes, or lack the space: {error:#}")
+    });
+    let moves = planned.ok().flatten().unwrap_or(moves);
     plan::show(&survey, &moves, &args.moves)?;
-    if let Err(error) = advice::warn_of_space(&mut cluster, timeout, node) {
-        eprintln!("warning: cannot tell whether the other nodes have the space: {error:#}");
-    }
     if args.moves.dry_run {
         return Ok(());
     }

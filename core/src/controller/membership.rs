@@ -4,15 +4,16 @@
 //! directory id, and each log with a replica on the old one gets a new replica, step by step
 //! ([`crate::metadata::members`]). Messages may be lost, so all are repeated until the change ends.
 
+use super::balancer::Urgency;
 use super::internal_topics::INTERNAL_REPLICAS;
 use super::resizing::{Resizing, is_healthy, is_reachable};
 use super::{Controller, Drafting};
 use crate::base::scan::Scan;
-use crate::config::lookup::Lookup;
+use crate::config::lookup::{Layer, Lookup};
 use crate::context::{Local, TurnContext};
 use crate::metadata::members::Progress;
 use crate::metadata::members::nodes::PeerEntry;
-use crate::metadata::{Changing, FeatureLevel, MetadataRecord, PartitionId, TopicId};
+use crate::metadata::{Changing, FeatureLevel, Metadata, MetadataRecord, PartitionId, TopicId};
 use crate::partition;
 use crate::peers::Peers;
 use crate::peers::frame::{Frame, Loss};
@@ -23,7 +24,6 @@ use sordini_log::{LogId, Offset};
 use sordini_mutant::mutant;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Follower, ReplicaId};
-use std::cell::LazyCell;
 
 /// A learner becomes a voter once it lacks at most this many records.
 const READY_RECORDS: u64 = 1000;
@@ -44,7 +44,9 @@ pub(super) struct Reassignments {
     /// The queued reassignments take turns: to be reported, and to be considered by the controller.
     reported: Scan<LogId>,
     considered: Scan<LogId>,
-    /// So do the running ones.
+    /// A faster pass over them, which reports only repairs.
+    repairs_reported: Scan<LogId>,
+    /// The running ones take turns too.
     running_reported: Scan<LogId>,
     running_considered: Scan<LogId>,
     /// Counts the ticks.
@@ -84,7 +86,10 @@ impl Controller {
         let (round, count) = (self.reassignments.round, local.limits.scan_items_max);
         let Changing { queued, running, .. } = replicas.metadata.changing_partitions();
         let running = self.reassignments.running_reported.rotate(running, running_max(local));
-        let queued = self.reassignments.reported.rotate(queued, count.min(QUEUED_REPORTS));
+        let mut repairs = self.reassignments.repairs_reported.rotate(queued, running_max(local));
+        repairs.retain(|log| is_repair(&replicas.metadata, *log));
+        let mut queued = self.reassignments.reported.rotate(queued, count.min(QUEUED_REPORTS));
+        queued.extend(repairs);
         for (topic, index, log) in replicas.metadata.changing_among(running.iter().chain(&queued)) {
             self.report_progress(replicas, local, peers, log);
             if round.is_multiple_of(WARNING_ROUNDS) {
@@ -170,16 +175,18 @@ impl Controller {
         if records.is_empty() && !(is_idle && losses.is_empty()) {
             let Reassignments { considered, running_considered, progress, .. } =
                 &mut self.reassignments;
-            let reported = considered.rotate(progress, local.limits.scan_items_max);
+            let mut reported = considered.rotate(progress, local.limits.scan_items_max);
             for log in reported.iter().filter(|log| !self.proposed.is_changing(**log)) {
                 progress.remove(log);
             }
+            let copies = self.balancer.copies().iter().take(running_max(local));
+            reported
+                .extend(copies.filter_map(|place| Some(self.proposed.partition_at(*place)?.log)));
             let running = &self.proposed.changing_partitions().running;
             let running = running_considered.rotate(running, running_max(local));
             let changing = self.proposed.changing_among(running.iter().chain(&reported));
             let progress = &self.reassignments.progress;
-            let (free, mut begun) = (LazyCell::new(|| self.free_copies(replicas, local, peers)), 0);
-            let mut space = None;
+            let (mut free, mut space) = ([None; 2], None);
             let next = |(topic, index, log): (TopicId, i32, LogId)| {
                 let place = (topic, index);
                 self.rebuild_step(place, losses.remove(&place)).or_else(|| {
@@ -187,16 +194,20 @@ impl Controller {
                     let partition =
                         self.proposed.topic_by_id(topic).and_then(|t| t.partition(index));
                     let waiting = partition.filter(|partition| partition.is_queued());
-                    if waiting.is_some_and(|p| !p.added().all(is_up) || begun == *free) {
+                    if waiting.is_some_and(|p| !p.added().all(is_up)) {
                         return None;
                     }
                     let record = self.proposed.next_members(place, progress.get(&log)?, is_up)?;
                     if let Some(partition) = waiting {
-                        let balancer = &self.balancer;
+                        let for_repairs = is_repair(&self.proposed, log);
+                        let count = || self.free_copies(replicas, local, peers, for_repairs);
+                        let free: &mut usize =
+                            free[usize::from(for_repairs)].get_or_insert_with(count);
+                        let (balancer, left) = (&self.balancer, free.checked_sub(1)?);
                         let space =
                             space.get_or_insert_with(|| balancer.free_space(&self.proposed));
                         balancer.reserve(space, partition).then_some(())?;
-                        begun += 1;
+                        *free = left;
                     }
                     Some(record)
                 })
@@ -222,13 +233,26 @@ impl Controller {
     }
 
     /// How many more partitions may begin to copy. One that cannot advance holds up no other.
-    fn free_copies(&self, replicas: &Replicas, local: &Local, peers: &Peers) -> usize {
+    /// Repairs wait only for repairs, and by default only for the balancer's slots.
+    fn free_copies(
+        &self,
+        replicas: &Replicas,
+        local: &Local,
+        peers: &Peers,
+        for_repairs: bool,
+    ) -> usize {
+        const KEY: &str = "reassignment.max.concurrent.copies";
         let lookup = Lookup { metadata: &self.proposed, config: &local.config };
-        let max = lookup.number("reassignment.max.concurrent.copies") as usize;
+        if for_repairs && lookup.broker(KEY).is_none_or(|(_, layer)| layer == Layer::Default) {
+            return usize::MAX;
+        }
+        let max = lookup.number(KEY) as usize;
         let running = self.proposed.changing_partitions().running.values();
+        let running = running.filter(|place| !self.balancer.is_stalled(**place));
         let partitions = running.filter_map(|place| self.proposed.partition_at(*place));
         let copying = partitions.filter(|partition| {
             !partition.target.is_empty()
+                && (!for_repairs || is_repair(&self.proposed, partition.log))
                 && !self.proposed.would_strand(partition)
                 && replicas.leader_of(partition.log).is_some()
                 && partition
@@ -340,6 +364,11 @@ fn held_move(replicas: &Replicas, (topic, index): PartitionId) -> Option<String>
          data directory of node {}. Restart that node with it, or run `sordini cluster recover`",
         topic.name, partition.target[0].0
     ))
+}
+
+/// Whether a reassignment replaces a failed node's replica, or relieves a disk.
+fn is_repair(metadata: &Metadata, log: LogId) -> bool {
+    mutant!(Z02, Urgency::of(metadata.balance().reason(log).goal()) < Urgency::Ordinary, false)
 }
 
 fn running_max(local: &Local) -> usize {

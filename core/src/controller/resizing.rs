@@ -1,18 +1,18 @@
 //! Reassignments that the controller begins by itself: it grows topics to their
-//! `replication.factor`, drains and removes decommissioned nodes, all within the disk limits. Below
-//! the [balancer](super::balancer)'s feature level it also replaces dead nodes.
+//! `replication.factor`, and drains and removes decommissioned nodes. The moves come from the
+//! rounds of the [balancer](super::balancer). Below its feature level they are planned here,
+//! without load reports, and dead nodes are replaced too.
 //!
 //! What is wanted is stored in the metadata, so a new controller continues where the last stopped.
 
 use super::internal_topics::INTERNAL_REPLICAS;
 use super::{Controller, Drafting};
-use crate::base::balance::{Mark, Reason};
+use crate::base::balance::Mark;
 use crate::config::lookup::Lookup;
 use crate::config::throttle::MOVE_RATE;
 use crate::context::{Local, TurnContext};
-use crate::metadata::balance::MoveNote;
 use crate::metadata::members::nodes::PeerEntry;
-use crate::metadata::placement::planner::{self, Layout, Node, Role, Scope, Space};
+use crate::metadata::placement::planner::{self, Layout, Node, Role, Scope};
 use crate::metadata::{Admin, FeatureLevel, MetadataRecord, NodeId, Partition, PartitionId};
 use crate::metadata::{Resource, Topic};
 use crate::peers::Peers;
@@ -22,7 +22,7 @@ use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono, Offset};
 
 /// How often a drain is planned again without a change of the metadata: leaders come and go.
-const REPLAN_MS: u64 = 2000;
+pub(super) const REPLAN_MS: u64 = 2000;
 
 /// What the controller remembers between two plans.
 #[derive(Clone, Debug, Default)]
@@ -85,15 +85,12 @@ impl Controller {
             wanted.is_some_and(|wanted| topic.partitions.iter().any(|p| p.replicas.len() < wanted))
         };
         self.resizing.grows = self.proposed.topics().any(grows);
-        if drains || self.resizing.grows {
-            let has_limits = self.proposed.has_balancer();
-            let space = has_limits.then(|| self.space(replicas, local, peers, ctx.now)).flatten();
-            if has_limits && space.is_none() {
-                self.resizing.planned = None;
-                return;
-            }
+        let is_resizing = drains || self.resizing.grows;
+        if self.proposed.has_balancer() {
+            self.balancer.on_change(is_resizing);
+        } else if is_resizing {
             self.propose(replicas, local, peers, drafting, ctx, |admin| {
-                admin.begin_required_moves(&nodes, space)
+                admin.begin_required_moves(&nodes)
             });
         }
         self.report_blocked_nodes(&nodes, ctx);
@@ -168,13 +165,16 @@ impl Controller {
     /// Warns when a decommissioning cannot continue without the operator.
     fn report_blocked_nodes(&mut self, nodes: &[Node], ctx: &mut TurnContext<'_>) {
         let (metadata, before) = (&self.proposed, std::mem::take(&mut self.resizing.blocked));
+        let staying = nodes.iter().filter(|node| !metadata.is_leaving(node.id)).count();
         for leaving in nodes.iter().filter(|node| metadata.is_leaving(node.id)) {
-            let is_blocked = |partition: &Partition| {
+            let is_blocked = |topic: &Topic, partition: &Partition| {
                 let replicas = partition.destination();
                 let is_free = |node: &Node| node.role == Role::Open && !replicas.contains(&node.id);
-                replicas.contains(&leaving.id) && !nodes.iter().any(is_free)
+                let shrinks = topic.internal() && replicas.len() > staying;
+                replicas.contains(&leaving.id) && !shrinks && !nodes.iter().any(is_free)
             };
-            let Some(topic) = metadata.topics().find(|t| t.partitions.iter().any(is_blocked))
+            let Some(topic) =
+                metadata.topics().find(|t| t.partitions.iter().any(|p| is_blocked(t, p)))
             else {
                 continue;
             };
@@ -236,7 +236,7 @@ pub(super) fn is_healthy(replicas: &Replicas, local: &Local, peers: &Peers, node
 }
 
 impl Admin<'_> {
-    fn begin_required_moves(&mut self, nodes: &[Node], space: Option<Space>) {
+    fn begin_required_moves(&mut self, nodes: &[Node]) {
         let metadata = self.metadata();
         let staying = nodes.iter().filter(|node| !metadata.is_leaving(node.id)).count();
         let is_leaving = |id: &NodeId| nodes.iter().any(|n| n.id == *id && n.role == Role::Leaving);
@@ -252,24 +252,16 @@ impl Admin<'_> {
             };
             (if topic.internal() { wanted.min(staying) } else { wanted }, is_pinned)
         };
-        let explain = |(place, target): (PartitionId, Vec<NodeId>)| {
-            let partition = metadata.partition_at(place).expect("it was planned");
-            let (reason, detail) = match partition.destination().into_iter().find(is_leaving) {
-                Some(node) => (Reason::Decommission, format!("node {} is decommissioned", node.0)),
-                None => (Reason::ReplicationFactor, "the topic lacks replicas".to_owned()),
-            };
-            // An operator's reassignment stays theirs, so that it is never cancelled.
-            let is_operators = !partition.target.is_empty()
-                && metadata.balance().reason(partition.log) == Reason::Operator;
-            let reason = if is_operators { Reason::Operator } else { reason };
-            let bytes = self.partitions.reported_bytes(partition);
-            (place, target, MoveNote { reason, bytes, is_charged: false, detail })
-        };
-        let moves: Vec<_> = self.plan_moves(nodes, space, shape).into_iter().map(explain).collect();
-        for (place, target, note) in moves {
-            // The rest follows with the next plan, since this one changes the metadata.
-            if self.has_room_for_move(&note) {
-                self.put_move(place, target, note);
+        let moves = self.plan_moves(nodes, shape);
+        // The rest follows with the next plan, since this one changes the metadata.
+        self.put_moves(moves);
+    }
+
+    /// Begins as many as the batch can take.
+    fn put_moves(&mut self, moves: Vec<(PartitionId, Vec<NodeId>)>) {
+        for ((topic, partition), target) in moves {
+            if self.draft.has_room(1, 4 * target.len()) {
+                self.draft.put(MetadataRecord::PartitionMoves { topic, partition, target });
             }
         }
     }
@@ -303,11 +295,7 @@ impl Admin<'_> {
         let shape = |topic: &Topic, _, partition: &Partition| {
             (partition.destination().len().max(replicas), !topic.internal())
         };
-        for ((topic, partition), target) in self.plan_moves(&nodes, None, shape) {
-            if self.draft.has_room(1, 4 * nodes.len()) {
-                self.draft.put(MetadataRecord::PartitionMoves { topic, partition, target });
-            }
-        }
+        self.put_moves(self.plan_moves(&nodes, shape));
     }
 
     /// `shape` gets a topic's `replication.factor`, and says how many replicas a partition should
@@ -315,7 +303,6 @@ impl Admin<'_> {
     fn plan_moves(
         &self,
         nodes: &[Node],
-        space: Option<Space>,
         shape: impl Fn(&Topic, usize, &Partition) -> (usize, bool),
     ) -> Vec<(PartitionId, Vec<NodeId>)> {
         let (mut places, mut layouts) = (Vec::new(), Vec::new());
@@ -328,7 +315,7 @@ impl Admin<'_> {
                 layouts.push(Layout { topic: number, replicas, wanted, is_pinned });
             }
         }
-        let moves = planner::plan_within(nodes, &layouts, Scope::Required, space);
+        let moves = planner::plan(nodes, &layouts, Scope::Required);
         moves.into_iter().map(|(at, target)| (places[at], target)).collect()
     }
 }

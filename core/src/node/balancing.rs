@@ -72,6 +72,7 @@ impl Node {
     pub(super) fn on_load(&mut self, now: Mono, from: NodeId, message: LoadMessage) {
         match message {
             LoadMessage::Request => self.replicas.load.request(&self.local, from, now),
+            LoadMessage::Offload(nodes) => self.replicas.load.on_offload(nodes, now),
             LoadMessage::Report(slice) => self.controller.on_load(now, from, *slice),
         }
     }

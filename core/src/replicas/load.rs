@@ -4,6 +4,7 @@
 //! report, which is a pass over all partitions in slices.
 
 use super::Replicas;
+use super::stalled_copies::StalledCopies;
 use crate::base::episodes::Episodes;
 use crate::base::scan::Scan;
 use crate::config::balance::BalanceConfig;
@@ -81,6 +82,9 @@ pub(crate) struct LoadMeter {
     sync_count: usize,
     logs: BTreeMap<LogId, Averages>,
     chases: BTreeMap<LogId, Chase>,
+    stalled: StalledCopies,
+    /// The nodes on which the controller needs room, and until when, for tiering to take.
+    offload: Option<(Vec<NodeId>, Mono)>,
     pass: Option<Pass>,
     scan: Scan<LogId>,
     /// Looks for entries of `logs` whose replica is gone.
@@ -116,6 +120,16 @@ impl LoadMeter {
         if let Some(config) = &self.config {
             self.errors.note(now, config.interval_ms);
         }
+    }
+
+    /// The controller needs room on these nodes. It asks again in each interval while it does.
+    pub fn on_offload(&mut self, nodes: Vec<NodeId>, now: Mono) {
+        self.offload = self.config.map(|config| (nodes, now.after_ms(2 * config.interval_ms)));
+    }
+
+    /// That request, and when it lapses.
+    pub fn take_offload(&mut self) -> Option<(Vec<NodeId>, Mono)> {
+        self.offload.take()
     }
 
     /// Begins a report, unless this controller is getting one.
@@ -268,7 +282,7 @@ impl Replicas {
         local: &Local,
         now: Now,
     ) -> Option<(NodeId, LoadSlice)> {
-        let Replicas { load, partitions, store, metadata, .. } = self;
+        let Replicas { load, partitions, store, metadata, throttle, .. } = self;
         let count = local.limits.scan_items_max;
         let logs = load.scan.next(&*partitions, count, now.mono)?;
         let (pass, config) = (load.pass?, load.config?);
@@ -277,7 +291,12 @@ impl Replicas {
             let partition = partitions.at(log);
             let replica = &partition.replicated.replica;
             let sampled = load.sample(partition, &config, [pass.since, now.mono]);
+            let is_corrupt = !store.storage.faulty(log).is_empty();
+            let is_stalled =
+                load.stalled.observe(partition, throttle, is_corrupt, &config, now.mono);
             slice.logs.push(LogLoad {
+                is_stalled,
+                is_corrupt: is_stalled && is_corrupt,
                 bytes: store.storage.size(log),
                 is_learner: !replica.hard().configuration.is_voter(replica.me()),
                 is_outrun: sends_copy(metadata, partition) && load.chase(partition),
@@ -291,6 +310,7 @@ impl Replicas {
         }
         load.pass = load.scan.is_running().then_some(Pass { index: pass.index + 1, ..pass });
         if load.pass.is_none() {
+            load.stalled.retain(|log| metadata.is_changing(log));
             slice.node = Some(NodeReport {
                 disk_bytes: local.config.disk_bytes.unwrap_or(0),
                 free_bytes: now.disk_free.saturating_sub(store.storage.levels().unwritten_bytes),

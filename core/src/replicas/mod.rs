@@ -41,6 +41,7 @@ mod responses;
 mod send_queue;
 mod sending;
 pub(crate) mod snapshots;
+mod stalled_copies;
 mod storage;
 mod store;
 mod successors;

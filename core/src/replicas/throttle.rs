@@ -236,6 +236,11 @@ impl Throttle {
             || self.limits(partitions, metadata, log, follower.id).is_empty()
     }
 
+    /// Whether an Append to a replica waits for its budgets.
+    pub(super) fn holds(&self, log: LogId, to: ReplicaId) -> bool {
+        self.flows.get(&(log, to)).is_some_and(|flow| flow.held.is_some())
+    }
+
     /// Another leader has throttled records for these nodes.
     pub fn on_throttling(&mut self, now: u64, leader: NodeId, receivers: Vec<NodeId>) {
         self.rivals.extend(receivers.into_iter().map(|to| ((to, leader), now)));

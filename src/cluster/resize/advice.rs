@@ -1,21 +1,23 @@
-//! The plan of `rebalance`: the controller's own, and even counts where that leaves room.
+//! The plans of `rebalance` and `decommission`. The controller makes them, since it knows all
+//! topics, marks and disks. Where it cannot, the same planner runs here.
 
-use super::survey::{Move, Partition, Survey};
+use super::survey::{ELECTION_WAIT, Move, Partition, Survey};
 use crate::cluster::balance::{self as command, show};
 use crate::output::{count, visible, warn};
 use anyhow::Result;
 use clap::ValueEnum;
-use sordini_client::Cluster;
 use sordini_client::admin::balance::{
-    self, Blocked, Goal, Mode, NodeLoad, Obstacle, Plan, Unsupported, WhatIf,
+    self, BalanceStatus, Blocked, Goal, Mark, Mode, NodeLoad, Obstacle, Plan, Unsupported, WhatIf,
 };
+use sordini_client::{Cluster, RETRY_BACKOFF};
 use sordini_core::config::balance::{LEADER_RACKS, TOPIC_BALANCE};
-use sordini_core::metadata::placement::planner::{self, Layout, Role, Scope};
+use sordini_core::metadata::placement::goals::{self, Disk, Planner, Rules, State};
+use sordini_core::metadata::placement::planner::{Node, Role, Scope};
 use sordini_core::metadata::{NodeId, ResourceKind};
 use sordini_wire::message::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// What a rebalance evens out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -26,14 +28,11 @@ pub enum Measure {
     Load,
 }
 
-/// The new replicas of partitions, by their index in the survey.
-type Targets = BTreeMap<usize, Vec<NodeId>>;
-
-/// The topics with `balance=false`, and those whose leaders `leader.racks` places.
+/// The topics with `balance=false`, and the values of `leader.racks`.
 #[derive(Default)]
 struct TopicRules {
     pinned: BTreeSet<Str>,
-    keep_leaders: BTreeSet<Str>,
+    leader_racks: BTreeMap<Str, String>,
 }
 
 /// The moves of a rebalance. A cluster without a balancer can only be counted.
@@ -51,46 +50,78 @@ pub fn plan(
     };
     let by = by.unwrap_or(if status.mode == Mode::Full { Measure::Load } else { Measure::Count });
     let mut what_if = WhatIf::default();
-    what_if.all_goals = by == Measure::Load;
-    let plan = command::plan(cluster, timeout, &what_if)?;
-    let is_wanted = |goal: Goal| by == Measure::Load || goal < Goal::LeaderLoad;
-    // A day's pin does not bind the operator.
-    let binds = |one: &&Blocked| by == Measure::Load || one.obstacle != Obstacle::Pinned;
-    for one in plan.blocked.iter().filter(|one| is_wanted(one.goal)).filter(binds) {
+    (what_if.all_goals, what_if.by_count) = (by == Measure::Load, by == Measure::Count);
+    let plan = ask(cluster, timeout, survey, what_if)?;
+    if by == Measure::Count && (!plan.is_long || plan.omitted > 0) {
+        let rules = cluster.with_retries(timeout, |cluster| topic_rules(cluster, survey))?;
+        return Ok(plan_here(survey, &status, &plan.before, &rules));
+    }
+    let binds = |one: &&Blocked| !matches!(one.obstacle, Obstacle::Suspended | Obstacle::Lagging);
+    for one in plan.blocked.iter().filter(binds) {
         eprintln!("left out: {}", visible(&show::obstacle(one)));
     }
     if plan.omitted > 0 {
         eprintln!("left out: {}; run the command again afterwards", count(plan.omitted, "move"));
     }
-    let places = survey.partitions.iter().enumerate().filter(|(_, p)| !p.layout.is_pinned);
-    let places = BTreeMap::from_iter(places.map(|(at, p)| ((&*p.topic, p.index), at)));
-    let mut targets = Targets::new();
-    for one in plan.moves.iter().filter(|one| one.reason.goal().is_some_and(is_wanted)) {
-        let at = places.get(&(one.topic.as_str(), one.partition));
-        targets.extend(at.map(|at| (*at, one.to.iter().copied().map(NodeId).collect())));
-    }
-    if by == Measure::Count {
-        let rules = cluster.with_retries(timeout, |cluster| topic_rules(cluster, survey))?;
-        even_out(survey, (&plan, &rules), status.disk_max_percent, &mut targets);
-    }
-    let moves = targets.into_iter().map(|(at, to)| survey.move_of(at, to));
-    Ok(moves.filter(|one| one.from != one.to).collect())
+    Ok(surveyed(survey, plan.moves.iter().filter(|one| one.reason.goal().is_some())))
 }
 
-/// Warns if the other nodes lack the space for a node's replicas, since the controller then waits.
-pub fn warn_of_space(cluster: &mut Cluster, timeout: Duration, node: NodeId) -> Result<()> {
+/// The moves with which the controller will empty a node; none if it cannot tell. Warns of those
+/// that will have to wait.
+pub fn decommission(
+    cluster: &mut Cluster,
+    timeout: Duration,
+    survey: &Survey,
+    node: NodeId,
+) -> Result<Option<Vec<Move>>> {
     let mut what_if = WhatIf::default();
     what_if.without = vec![node.0];
-    let plan = match command::plan(cluster, timeout, &what_if) {
-        Err(error) if error.is::<Unsupported>() => return Ok(()),
+    let plan = match ask(cluster, timeout, survey, what_if) {
+        Err(error) if error.is::<Unsupported>() => return Ok(None),
         plan => plan?,
     };
     let own = plan.blocked.iter().filter(|one| one.node == Some(node.0));
-    for one in own.filter(|one| (one.goal, one.obstacle) == (Goal::Replication, Obstacle::NoSpace))
-    {
+    for one in own.filter(|one| one.goal == Goal::Replication && !one.partition.is_empty()) {
         eprintln!("warning: the decommission will wait for {}", visible(&show::obstacle(one)));
     }
-    Ok(())
+    if plan.is_long && plan.omitted > 0 {
+        eprintln!("not shown: up to {}", count(plan.omitted, "further move"));
+    }
+    let leaves = |one: &&balance::Move| one.from.contains(&node.0) && !one.to.contains(&node.0);
+    Ok(plan.is_long.then(|| surveyed(survey, plan.moves.iter().filter(leaves))))
+}
+
+/// The controller's plan. Waits a moment for the report of a node that has just started.
+fn ask(
+    cluster: &mut Cluster,
+    timeout: Duration,
+    survey: &Survey,
+    mut what_if: WhatIf,
+) -> Result<Plan> {
+    what_if.is_long = true;
+    let until = Instant::now() + ELECTION_WAIT.min(timeout);
+    loop {
+        let plan = command::plan(cluster, timeout, &what_if)?;
+        let is_known = |node: &Node| {
+            node.role != Role::Open
+                || plan.before.iter().any(|load| load.node == node.id.0 && load.has_report)
+        };
+        if survey.nodes.iter().all(is_known) || Instant::now() >= until {
+            return Ok(plan);
+        }
+        std::thread::sleep(RETRY_BACKOFF);
+    }
+}
+
+/// The controller's moves of the partitions that the user sees and may move, in the survey's order.
+fn surveyed<'a>(survey: &Survey, moves: impl Iterator<Item = &'a balance::Move>) -> Vec<Move> {
+    let targets = BTreeMap::from_iter(moves.map(|one| ((&*one.topic, one.partition), &one.to)));
+    let free = survey.partitions.iter().enumerate().filter(|(_, p)| !p.layout.is_pinned);
+    let moves = free.filter_map(|(at, partition)| {
+        let to = targets.get(&(&*partition.topic, partition.index))?;
+        Some(survey.move_of(at, to.iter().copied().map(NodeId).collect()))
+    });
+    moves.filter(|one| one.from != one.to).collect()
 }
 
 /// What the topics' configs forbid. Those that the user may not describe forbid nothing.
@@ -117,86 +148,63 @@ fn topic_rules(cluster: &mut Cluster, survey: &Survey) -> Result<TopicRules> {
             if config.name == *TOPIC_BALANCE && value.eq_ignore_ascii_case("false") {
                 rules.pinned.insert(topic.resource_name.clone());
             } else if config.name == *LEADER_RACKS && !value.is_empty() {
-                rules.keep_leaders.insert(topic.resource_name.clone());
+                rules.leader_racks.insert(topic.resource_name.clone(), value.to_owned());
             }
         }
     }
     Ok(rules)
 }
 
-/// Adds the moves that even out counts, within the controller's rules for topics, marks and disks.
-fn even_out(
+/// Evens out counts for a controller of an earlier release, or for a plan too long to send.
+fn plan_here(
     survey: &Survey,
-    (plan, rules): (&Plan, &TopicRules),
-    percent_max: u64,
-    targets: &mut Targets,
-) {
-    let mut loads = BTreeMap::from_iter(plan.before.iter().map(|load| (load.node, load.clone())));
-    let mut nodes = survey.nodes.clone();
-    for node in nodes.iter_mut().filter(|node| node.role == Role::Open) {
-        if loads.get(&node.id.0).is_some_and(is_marked) {
-            node.role = Role::Cordoned;
-        }
+    status: &BalanceStatus,
+    loads: &[NodeLoad],
+    topics: &TopicRules,
+) -> Vec<Move> {
+    let percent = status.disk_max_percent;
+    let mut rules = Rules::default();
+    (rules.last_goal, rules.evens_counts, rules.moves_leaders) = (Some(Goal::Leaders), true, true);
+    (rules.config.disk_max_percent, rules.config.min_bytes) = (percent, u64::MAX);
+    let nodes = survey.nodes.iter().map(|node| with_load(node, loads)).collect();
+    let (mut planner, mut places) = (Planner::new(rules, nodes), Vec::new());
+    for (at, partition) in survey.partitions.iter().enumerate() {
+        let racks = topics.leader_racks.get(&partition.topic).into_iter();
+        let racks = Vec::from_iter(racks.flat_map(|racks| racks.split(',')).map(str::trim));
+        let mut facts = goals::Partition::default();
+        (facts.topic, facts.bytes) = (partition.layout.topic, Some(partition.bytes));
+        (facts.has_leader, facts.is_cancellable) = (!partition.layout.is_pinned, true);
+        facts.is_pinned = topics.pinned.contains(&partition.topic);
+        facts.leader_racks = planner.add_leader_racks(&racks);
+        places.extend(planner.add(facts, &partition.layout.replicas, &[], &[]).then_some(at));
     }
-    let mut layouts: Vec<Layout> = survey.partitions.iter().map(|p| p.layout.clone()).collect();
-    for (layout, partition) in layouts.iter_mut().zip(&survey.partitions) {
-        layout.is_pinned |= rules.pinned.contains(&partition.topic);
-    }
-    for (at, to) in targets.iter() {
-        (layouts[*at].replicas, layouts[*at].is_pinned) = (to.clone(), true);
-        reserve(&mut loads, &survey.move_of(*at, to.clone()));
-    }
-    let mut overfilling = 0;
-    for (at, to) in planner::plan(&nodes, &layouts, Scope::Rebalance) {
-        let mut one = survey.move_of(at, to);
-        if rules.keep_leaders.contains(&one.topic) {
-            let Some(leader) = one.to.iter().position(|node| *node == one.from[0]) else {
-                continue;
-            };
-            one.to[..=leader].rotate_right(1);
-            if one.added().next().is_none() {
-                continue;
-            }
-        }
-        // A marked node would not take the leadership.
-        let first = loads.get(&one.to[0].0).filter(|_| one.added().next().is_none());
-        if first.is_some_and(is_marked) {
-            continue;
-        }
-        let fits = |load| has_room(load, one.bytes, percent_max);
-        if !one.added().filter_map(|node| loads.get(&node.0)).all(fits) {
-            overfilling += 1;
-            continue;
-        }
-        reserve(&mut loads, &one);
-        targets.insert(at, one.to);
-    }
-    if overfilling > 0 {
+    let mut outcome = planner.finish();
+    if outcome.blocked.keys().any(|(_, obstacle, _)| *obstacle == Obstacle::NoSpace) {
         eprintln!(
-            "left out: {} that would fill a disk above {percent_max} % (balance.disk.max.percent)",
-            count(overfilling, "move")
+            "left out: moves that would fill a disk above {percent} % (balance.disk.max.percent)"
         );
     }
+    outcome.steps.sort_by_key(|step| step.partition);
+    outcome.steps.into_iter().map(|step| survey.move_of(places[step.partition], step.to)).collect()
 }
 
-fn is_marked(load: &NodeLoad) -> bool {
-    load.marks.iter().any(|mark| mark.is_in_effect)
-}
-
-/// The space that a move frees does not count, since it may come last.
-fn reserve(loads: &mut BTreeMap<i32, NodeLoad>, one: &Move) {
-    for node in one.added() {
-        loads.entry(node.0).and_modify(|load| {
-            load.used_bytes += one.bytes;
-            load.stored_bytes += one.bytes;
-        });
+/// A node with the marks and the disk that the controller knows of.
+fn with_load(node: &Node, loads: &[NodeLoad]) -> goals::Node {
+    let mut node = goals::Node::from(node);
+    let Some(load) = loads.iter().find(|load| load.node == node.id.0) else { return node };
+    for one in &load.marks {
+        node.may_lead &= !one.is_in_effect;
+        node.state = match (one.mark, node.state) {
+            (Mark::Lost, _) => State::Lost,
+            (Mark::Draining, State::Open | State::Closed) => State::Draining,
+            (_, State::Open) if one.is_in_effect => State::Closed,
+            (_, state) => state,
+        };
     }
-}
-
-/// Logs that take under 1 % of a disk are not what fills it.
-fn has_room(load: &NodeLoad, bytes: u64, percent_max: u64) -> bool {
-    !load.has_report
-        || load.disk_bytes == 0
-        || load.stored_bytes + bytes < load.disk_bytes / 100
-        || load.used_bytes + bytes <= load.disk_bytes / 100 * percent_max
+    if load.has_report && load.disk_bytes > 0 {
+        let free = load.disk_bytes.saturating_sub(load.used_bytes);
+        node.disk = Some(Disk::new(Some(load.disk_bytes), free, load.stored_bytes));
+        node.room = None;
+    }
+    node
 }

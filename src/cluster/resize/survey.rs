@@ -16,7 +16,7 @@ use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-const ELECTION_WAIT: Duration = Duration::from_secs(5);
+pub const ELECTION_WAIT: Duration = Duration::from_secs(5);
 
 /// A topic's name and a partition's index.
 pub type Place = (Str, i32);

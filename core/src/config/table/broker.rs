@@ -414,7 +414,7 @@ pub const BROKER: &[Row] = &[
     row("quota.window.size.seconds", Int, Some("1"), Min(1), ReadOnly, "",
         "Length in seconds of a sample window for client quotas."),
     row("reassignment.max.concurrent.copies", Int, Some("32"), Min(1), ClusterWide, "",
-        "Partitions that reassignments copy at a time, in the whole cluster. The others wait."),
+        "Partitions that reassignments copy at a time, in the whole cluster. The others wait. Repairs are counted separately, and only if this key is set."),
     row("reassignment.throttled.rate", Long, Some("9223372036854775807"), Min(0), ClusterWide, "",
         "Bytes per second that each node sends, and receives, for the new replicas of reassignments. `--throttle` sets it for the cluster, and the controller deletes that value when the last reassignment ends."),
     row("remote.fetch.max.wait.ms", Int, Some("500"), Min(1), ClusterWide, "",

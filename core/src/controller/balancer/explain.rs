@@ -11,7 +11,7 @@ use crate::base::balance::{Mode, Move, NodeLoad, NodeMark, Obstacle, Plan, WhatI
 use crate::context::Local;
 use crate::controller::Controller;
 use crate::metadata::placement::goals::{Disk, Load, Node, Outcome, State, Step};
-use crate::metadata::{NodeId, PartitionId};
+use crate::metadata::{FeatureLevel, NodeId, PartitionId};
 use crate::peers::Peers;
 use crate::replicas::Replicas;
 use sordini_btree::BTreeMap;
@@ -53,6 +53,11 @@ impl View<'_> {
         self.metadata.topic_by_id(topic).map_or_else(|| topic.to_string(), |t| t.name.to_string())
     }
 
+    /// Whether all nodes understand a request to offload segments.
+    pub(super) fn can_offload(&self) -> bool {
+        self.replicas.metadata.feature_level() >= FeatureLevel::OFFLOAD
+    }
+
     /// What the verdicts and a plan say is unmet.
     pub(super) fn blocked(
         &self,
@@ -88,7 +93,11 @@ impl View<'_> {
             let place = first.map(|p| round.places[p]);
             let partition = place.map(|place| format!("{}-{}", self.topic_name(place), place.1));
             let (partition, count) = (partition.unwrap_or_default(), *count);
-            all.push(Blocked { partition, count, ..entry(*goal, *obstacle, *node) });
+            let mut one = Blocked { partition, count, ..entry(*goal, *obstacle, *node) };
+            if *obstacle == Obstacle::NoSpace && self.can_offload() && !outcome.offload.is_empty() {
+                one.detail += ". Meanwhile, uploaded segments leave the disks early";
+            }
+            all.push(one);
         }
         all.sort_by_key(|one| (one.goal, one.obstacle));
         all
@@ -179,6 +188,9 @@ impl View<'_> {
     }
 
     fn last_goal_of(&self, what_if: &WhatIf) -> Option<Goal> {
+        if what_if.by_count {
+            return Some(Goal::Leaders);
+        }
         let plans_all =
             what_if.all_goals || !what_if.add.is_empty() || self.config.mode == Mode::Off;
         if plans_all { Some(Goal::ReplicaLoad) } else { self.last_goal() }
@@ -213,7 +225,8 @@ impl View<'_> {
         }
         let momentum = self.balancer.term.moves.momentum.clone();
         let is_what_if = !what_if.without.is_empty() || !what_if.add.is_empty();
-        Round::new(self, nodes, self.last_goal_of(what_if), momentum).explaining(is_what_if)
+        Round::new(self, nodes, self.last_goal_of(what_if), what_if.by_count, momentum)
+            .explaining(is_what_if)
     }
 
     fn running(&self, round: &Round) -> Vec<Move> {
@@ -227,6 +240,7 @@ impl View<'_> {
             let mut history = self.metadata.balance().history().filter_map(|e| e.moved.as_ref());
             let noted = history.rfind(|one| one.partition == place.1 && one.topic == topic);
             let detail = noted.filter(|one| one.reason == reason).map(|one| one.detail.clone());
+            let is_stalled = round.stalled.contains(place);
             Some(Move {
                 topic,
                 partition: place.1,
@@ -234,7 +248,7 @@ impl View<'_> {
                 to: ids(&partition.target),
                 reason,
                 bytes,
-                duration_ms: self.config.copy_ms(bytes),
+                duration_ms: if is_stalled { 0 } else { self.config.copy_ms(bytes) },
                 detail: detail.unwrap_or_else(|| reason.name().replace('_', " ")),
             })
         };
@@ -261,21 +275,22 @@ impl View<'_> {
             let all = round.nodes.iter().zip(loads);
             all.map(|(node, load)| self.node_load(&verdicts, node, *load)).collect()
         };
-        let is_real = what_if.without.is_empty() && what_if.add.is_empty();
+        let is_real = what_if.without.is_empty() && what_if.add.is_empty() && !what_if.by_count;
+        let moves_max = if what_if.is_long { Plan::LONG_MOVES_MAX } else { Plan::MOVES_MAX };
         let is_pursued = self.last_goal_of(what_if).is_some_and(|goal| config.pursues(goal));
         Plan {
             mode: config.mode,
             is_paused: config.is_paused,
             is_executed: is_real && is_pursued && !config.is_paused,
             running: self.running(round),
-            moves: outcome.steps.iter().take(Plan::MOVES_MAX).map(describe).collect(),
-            omitted: outcome.steps.len().saturating_sub(Plan::MOVES_MAX) as u64,
+            moves: outcome.steps.iter().take(moves_max).map(describe).collect(),
+            omitted: outcome.steps.len().saturating_sub(moves_max) as u64,
             bytes: outcome.steps.iter().map(bytes).sum(),
             blocked: self.blocked(&verdicts, round, outcome),
             vote: self.next_vote().map(|(from, to)| (from.0, to.0)),
             before: loads(&outcome.before),
             after: loads(&outcome.after),
-            is_long: false,
+            is_long: what_if.is_long,
         }
     }
 

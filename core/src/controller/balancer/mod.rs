@@ -12,9 +12,12 @@ mod marks;
 mod moves;
 mod reports;
 mod round;
+mod slots;
 mod text;
 mod votes;
 mod watch;
+
+pub(super) use slots::Urgency;
 
 use super::{Controller, Drafting};
 use crate::base::balance::Reason;
@@ -150,6 +153,7 @@ impl Controller {
                 self.begin_moves(replicas, local, peers, drafting, ctx);
             }
         }
+        self.balancer.term.moves.request_offload(replicas, peers, now.mono);
         self.balancer.term.reports.poll(replicas, local, peers, &config, now.mono);
         if self.balancer.term.moves.is_planning() || self.balancer.term.jobs.has_any() {
             self.balancer.term.slice_at.get_or_insert(now.mono.after_ms(1));

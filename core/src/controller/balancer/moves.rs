@@ -2,27 +2,31 @@
 //!
 //! The rest of a plan is not stored. It is dropped once anything that it was based on has changed.
 
+use super::Balancer;
 use super::marks::Verdicts;
 use super::round::Round;
+use super::slots::{End, Slots, Urgency};
 use super::text::cause;
 use crate::base::balance::{Blocked, Goal, Obstacle, Reason};
 use crate::config::balance::BalanceConfig;
 use crate::context::{Local, TurnContext};
+use crate::controller::resizing::REPLAN_MS;
 use crate::controller::{Controller, Drafting};
 use crate::metadata::balance::MoveNote;
 use crate::metadata::placement::goals::{Cause, Disk, Load, Momentum, Node, State, Step};
-use crate::metadata::{NodeId, PartitionId};
+use crate::metadata::{NodeId, Partition, PartitionId};
 use crate::peers::Peers;
+use crate::peers::frame::{Frame, LoadMessage};
 use crate::replicas::Replicas;
 use crate::seam::Fact;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Mono, Now};
 use sordini_marks::Mark;
+use sordini_mutant::mutant;
 use std::collections::VecDeque;
 
-/// The copies that a node sends at a time, and those that it receives.
-const SLOTS: usize = 2;
-/// A tick looks at so many planned moves, and begins at most so many.
+/// A tick looks at so many planned moves, and begins at most so many. Required ones do not count:
+/// they are stored at once, as they were previewed, and wait in the metadata.
 const LOOKS_MAX: usize = 1000;
 const BEGUN_MAX: usize = 50;
 /// No move begins while so many metadata records are uncommitted.
@@ -36,6 +40,8 @@ pub(super) struct Moves {
     /// The moves that the metadata had noted by then, and the balancer's own since.
     noted: u64,
     is_outdated: bool,
+    /// Whether a change of the metadata calls for a round before the next poll.
+    is_wanted: bool,
     round: Option<Round>,
     /// The poll that the last round followed, and when that round ended.
     polled_at: Option<Mono>,
@@ -44,7 +50,11 @@ pub(super) struct Moves {
     queue: VecDeque<(PartitionId, Step)>,
     /// The balancer's copies that are running.
     copies: BTreeSet<PartitionId>,
+    /// The nodes that should offload segments, until that is sent, and the poll that it last was.
+    offload: Vec<NodeId>,
+    offloaded_for: Option<Mono>,
     /// What the last round found.
+    stalled: BTreeSet<PartitionId>,
     loads: BTreeMap<NodeId, Load>,
     pub blocked: Vec<Blocked>,
     /// Its moves that the mode or a pause forbids.
@@ -73,6 +83,19 @@ impl Moves {
         self.lagged_at.get(&node).copied()
     }
 
+    /// Asks all leaders to make room, at most once for each poll, which shows the effect.
+    pub fn request_offload(&mut self, replicas: &mut Replicas, peers: &mut Peers, now: Mono) {
+        let nodes = std::mem::take(&mut self.offload);
+        if nodes.is_empty() || mutant!(Z05, self.offloaded_for == self.polled_at, true) {
+            return;
+        }
+        self.offloaded_for = self.polled_at;
+        for peer in Vec::from_iter(peers.nodes().filter(|peer| peers.is_reachable(*peer))) {
+            peers.route(peer, Frame::Load(LoadMessage::Offload(nodes.clone())));
+        }
+        replicas.load.on_offload(nodes, now);
+    }
+
     fn note_lagging(&mut self, nodes: &BTreeSet<NodeId>, interval_ms: u64, now: Mono) {
         self.lagging.retain(|node, _| nodes.contains(node));
         for node in nodes.iter().copied() {
@@ -83,12 +106,35 @@ impl Moves {
     }
 }
 
-/// Whether the controller carries out a step. Decommissions have their own planner.
+impl Balancer {
+    /// The metadata have changed. `is_resizing`: a node is leaving, or a topic lacks replicas.
+    pub(in crate::controller) fn on_change(&mut self, is_resizing: bool) {
+        let moves = &mut self.term.moves;
+        let may_be_over = |one: &Blocked| {
+            matches!(one.obstacle, Obstacle::NoLeader | Obstacle::Stalled | Obstacle::Corrupt)
+        };
+        moves.is_wanted |= is_resizing || moves.blocked.iter().any(may_be_over);
+    }
+
+    pub(in crate::controller) fn is_stalled(&self, place: PartitionId) -> bool {
+        self.term.moves.stalled.contains(&place)
+    }
+
+    /// Its own copies that are queued or running.
+    pub(in crate::controller) fn copies(&self) -> &BTreeSet<PartitionId> {
+        &self.term.moves.copies
+    }
+}
+
+/// Whether the controller carries out a step.
 fn is_permitted(config: &BalanceConfig, step: &Step) -> bool {
     match step.cause {
-        _ if step.reason == Reason::Cancelled => true,
+        _ if step.reason == Reason::Cancelled || step.is_required() => true,
+        Cause::Stalled(_) if step.reason.goal().is_none() => true,
         _ if config.is_paused => false,
         Cause::Gone(_, State::Lost) => config.replaces(),
+        Cause::Stalled(_) if step.reason == Reason::LostNode => config.replaces(),
+        Cause::Refill(_) => config.pursues(Goal::Replication),
         _ => step.reason.goal().is_some_and(|goal| config.pursues(goal)),
     }
 }
@@ -140,14 +186,26 @@ impl Controller {
         let is_due = moves.polled_at != reports.polled_at
             && reports.is_answered(&view.config, now)
             && now.ms_since(moves.ended_at) >= view.config.interval_ms / 2;
-        if moves.is_planning() || !(is_due || moves.is_outdated) || !reports.is_complete(now) {
+        // A new plan would replace the one that is being carried out.
+        let is_wanted = moves.is_wanted
+            && (moves.queue.is_empty() || now.ms_since(moves.ended_at) >= REPLAN_MS);
+        if moves.is_planning()
+            || !(is_due || is_wanted || moves.is_outdated)
+            || !reports.is_complete(now)
+        {
             return false;
         }
-        let round =
-            Round::new(&view, view.nodes(verdicts), view.last_goal(), moves.momentum.clone());
+        let round = Round::new(
+            &view,
+            view.nodes(verdicts),
+            view.last_goal(),
+            false,
+            moves.momentum.clone(),
+        );
         let polled_at = if is_due { reports.polled_at } else { moves.polled_at };
         let moves = &mut self.balancer.term.moves;
         (moves.round, moves.polled_at, moves.is_outdated) = (Some(round), polled_at, false);
+        moves.is_wanted = false;
         moves.queue.clear();
         self.advance_round(replicas, local, peers, ctx)
     }
@@ -167,7 +225,9 @@ impl Controller {
             return false;
         };
         let (config, blocked) = (view.config, view.blocked(&view.verdicts(), &round, &outcome));
+        let offload = outcome.offload.iter().copied().filter(|_| view.can_offload()).collect();
         let moves = &mut self.balancer.term.moves;
+        (moves.offload, moves.stalled) = (offload, round.stalled);
         moves.note_lagging(&round.lagging, config.interval_ms, ctx.now.mono);
         moves.loads = round.nodes.iter().map(|node| node.id).zip(outcome.before).collect();
         (moves.copies, moves.ended_at, moves.advised) = (round.copies, ctx.now.mono, 0);
@@ -177,6 +237,8 @@ impl Controller {
                 false => moves.advised += 1,
             }
         }
+        // They need no slot, and must not wait behind those that do.
+        moves.queue.make_contiguous().sort_by_key(|(_, step)| step.reason.goal().is_some());
         let acts = config.pursues(Goal::DiskSpace) && !config.is_paused;
         moves.momentum = if acts { outcome.momentum } else { Momentum::default() };
         let before = std::mem::take(&mut moves.warned);
@@ -200,47 +262,53 @@ impl Controller {
 
     /// Takes the planned moves that can begin now.
     fn next_moves(&mut self, replicas: &Replicas) -> Vec<(PartitionId, Step)> {
-        let (metadata, Moves { queue, copies, .. }) =
+        let (metadata, Moves { basis, queue, copies, stalled, .. }) =
             (&self.proposed, &mut self.balancer.term.moves);
-        let leader = |log| replicas.leader_of(log).map(|(node, _)| node);
-        // By node, what it sends and what it receives.
-        let mut busy = BTreeMap::<NodeId, [usize; 2]>::new();
+        let leader = |partition: &Partition| {
+            let leader = replicas.leader_of(partition.log).map(|(node, _)| node);
+            leader.or_else(|| Some(metadata.sole_source(partition)?.node))
+        };
+        let mut slots = Slots::new(basis.as_ref().map_or(0, |(config, _)| config.copy_rate));
         copies.retain(|place| {
             let Some(partition) = metadata.partition_at(*place) else { return false };
-            // One that has lost its quorum must hold up no other.
-            if let Some(leader) =
-                leader(partition.log).filter(|_| partition.added().next().is_some())
-            {
-                busy.entry(leader).or_default()[0] += 1;
-                partition.added().for_each(|node| busy.entry(node).or_default()[1] += 1);
+            let last = metadata.balance().last_move(partition.log).copied().unwrap_or_default();
+            // One that has lost its quorum or stands still must hold up no other.
+            let advances = partition.added().next().is_some() && !stalled.contains(place);
+            if let Some(leader) = leader(partition).filter(|_| advances) {
+                let ends = partition.added().map(End::Receiver).chain([End::Sender(leader)]);
+                slots.take(&Vec::from_iter(ends), Urgency::of(last.reason.goal()), last.bytes);
             }
-            !partition.target.is_empty()
-                && metadata.balance().reason(partition.log).goal().is_some()
+            !partition.target.is_empty() && last.reason.goal().is_some()
         });
-        let (mut chosen, mut waiting) = (Vec::new(), Vec::new());
-        while chosen.len() < BEGUN_MAX && waiting.len() < LOOKS_MAX {
+        let (mut chosen, mut waiting, mut begun) = (Vec::new(), Vec::new(), 0);
+        while begun < BEGUN_MAX && chosen.len() + waiting.len() < LOOKS_MAX {
             let Some((place, step)) = queue.pop_front() else { break };
             let Some(partition) = metadata.partition_at(place) else { continue };
-            let is_cancellation = step.reason == Reason::Cancelled;
+            let (is_cancellation, leader) = (step.reason == Reason::Cancelled, leader(partition));
+            let factor = || metadata.wanted_replicas(metadata.topic_by_id(place.0)?);
             let is_current = partition.destination() == step.from
                 && partition.target.is_empty() != (is_cancellation || step.is_redirect)
-                && (!is_cancellation || partition.members.incoming.is_empty());
-            let Some(leader) = leader(partition.log).filter(|_| is_current) else { continue };
-            let added = || step.to.iter().filter(|node| !step.from.contains(node));
-            if step.reason.goal().is_some() && added().next().is_some() {
-                let is_free =
-                    |node: &NodeId, way: usize| busy.get(node).is_none_or(|busy| busy[way] < SLOTS);
-                // A redirected copy has its sender's slot already.
-                if !(step.is_redirect || is_free(&leader, 0))
-                    || !added().all(|node| is_free(node, 1))
-                {
+                && (!is_cancellation || partition.members.incoming.is_empty())
+                && match step.cause {
+                    Cause::Resized => factor() >= Some(step.to.len()),
+                    _ => leader.is_some(),
+                };
+            if !is_current {
+                continue;
+            }
+            let added = step.to.iter().copied().filter(|node| !step.from.contains(node));
+            let mut ends: Vec<End> = added.map(End::Receiver).collect();
+            if step.reason.goal().is_some() && !ends.is_empty() {
+                // A redirected copy has its sender's slots already.
+                ends.extend(leader.filter(|_| !step.is_redirect).map(End::Sender));
+                if !slots.try_take(&ends, Urgency::of(step.reason.goal()), step.bytes) {
                     waiting.push((place, step));
                     continue;
                 }
-                busy.entry(leader).or_default()[0] += usize::from(!step.is_redirect);
-                added().for_each(|node| busy.entry(*node).or_default()[1] += 1);
                 copies.insert(place);
+                stalled.remove(&place);
             }
+            begun += usize::from(!step.is_required());
             chosen.push((place, step));
         }
         waiting.into_iter().rev().for_each(|planned| queue.push_front(planned));
@@ -271,7 +339,8 @@ impl Controller {
                 if admin.has_room_for_move(&note) {
                     let target = if reason == Reason::Cancelled { Vec::new() } else { to };
                     admin.put_move(place, target, note);
-                    begun.push((reason, bytes));
+                    let is_own = !matches!(why, Cause::Gone(_, State::Leaving) | Cause::Resized);
+                    begun.extend(is_own.then_some((reason, bytes)));
                 }
             }
             begun

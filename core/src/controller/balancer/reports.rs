@@ -6,15 +6,13 @@ use super::watch::Watch;
 use crate::base::{Backoff, Condition};
 use crate::config::balance::BalanceConfig;
 use crate::context::Local;
-use crate::controller::Controller;
 use crate::metadata::placement::goals::Disk;
-use crate::metadata::placement::planner::Space;
 use crate::metadata::{Metadata, NodeId, Partition};
 use crate::peers::Peers;
 use crate::peers::frame::{Frame, LoadMessage, LoadSlice, LogLoad, NodeReport};
 use crate::replicas::Replicas;
 use sordini_btree::BTreeMap;
-use sordini_log::{LogId, Mono, Now};
+use sordini_log::{LogId, Mono};
 use sordini_mutant::mutant;
 use std::sync::Arc;
 
@@ -317,6 +315,8 @@ impl Sizes {
             load.requests += one.requests;
             load.write_rate += one.write_rate;
             load.is_outrun |= one.is_outrun;
+            load.is_stalled |= one.is_stalled;
+            load.is_corrupt |= one.is_corrupt;
             has_voter |= !one.is_learner;
         }
         if !has_voter {
@@ -385,42 +385,5 @@ impl Balancer {
             free.entry(node).and_modify(|free| *free -= bytes);
         }
         fits
-    }
-}
-
-impl Controller {
-    /// The sizes of all partitions in the order of their topics, and the room on the nodes. None
-    /// while reports are awaited.
-    pub(in crate::controller) fn space(
-        &self,
-        replicas: &Replicas,
-        local: &Local,
-        peers: &Peers,
-        now: Now,
-    ) -> Option<Space> {
-        let (view, reports) = (self.view(replicas, local, peers, now), &self.balancer.term.reports);
-        if !reports.is_complete(now.mono) {
-            return None;
-        }
-        let (config, sizes, mut space) = (view.config, reports.sizes(), Space::default());
-        for node in self.proposed.nodes().keys() {
-            let limits = [config.disk_max_percent, config.disk_repair_percent()];
-            space
-                .room
-                .extend(reports.disk(*node).map(|disk| (*node, limits.map(|l| disk.room(l)))));
-        }
-        for partition in self.proposed.topics().flat_map(|topic| &topic.partitions) {
-            let leader = view.leader(partition.log);
-            let measure = sizes.measure(&self.proposed, partition, leader);
-            let need = |bytes| config.with_growth(bytes, measure.growth_rate());
-            // Without a leader it may never be reported. If it proves too large, it is cancelled.
-            let may_move = measure.is_known || leader.is_none();
-            space.needs.push(may_move.then(|| need(measure.load.bytes)));
-            for (node, bytes) in &measure.lacking {
-                let bytes = i128::from(mutant!(V04, need(*bytes), 0));
-                space.room.entry(*node).and_modify(|room| *room = room.map(|room| room - bytes));
-            }
-        }
-        Some(space)
     }
 }

@@ -4,14 +4,17 @@
 use super::View;
 use super::marks::Verdicts;
 use super::reports::Sizes;
-use crate::base::balance::{Goal, Mode};
+use crate::base::balance::{Goal, Mark, Mode};
 use crate::config::balance::{LEADER_RACKS, TOPIC_BALANCE};
+use crate::config::remote::is_tiered;
+use crate::config::topic::TopicConfig;
 use crate::metadata::members::nodes::is_true;
 use crate::metadata::placement::goals::{self, Momentum, Node, Outcome, Planner, Rules, State};
 use crate::metadata::settings::elements;
 use crate::metadata::{NodeId, Partition, PartitionId, Resource, Topic};
 use sordini_btree::BTreeSet;
 use sordini_mutant::mutant;
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 /// What describing a topic or a partition costs, in the planner's units.
@@ -28,6 +31,8 @@ pub(super) struct Round {
     pub places: Vec<PartitionId>,
     /// The copies of the balancer that are running.
     pub copies: BTreeSet<PartitionId>,
+    /// The copies that stand still, whoever began them.
+    pub stalled: BTreeSet<PartitionId>,
     /// Healthy nodes that are missing from an ISR.
     pub lagging: BTreeSet<NodeId>,
     planner: Planner,
@@ -37,6 +42,30 @@ pub(super) struct Round {
     #[allow(dead_code)] // only a planted bug reads it
     is_explanation: bool,
     is_what_if: bool,
+    /// Whether it is an operator's rebalance, which their earlier reassignments do not bind.
+    evens_counts: bool,
+}
+
+/// What the partitions of a topic share.
+struct TopicFacts {
+    facts: goals::Partition,
+    /// The bounds of their number of replicas.
+    replicas_min: usize,
+    replicas_max: usize,
+    /// Resolved only for a topic that is tiered or written to.
+    config: OnceCell<TopicConfig>,
+}
+
+/// The local size that retention keeps a partition at, with `rate` bytes a second. It deletes whole
+/// segments, once in `check_ms`.
+fn bytes_max(config: &TopicConfig, rate: u64, check_ms: u64) -> Option<u64> {
+    let (bytes, ms) = match config.uploads() {
+        true => (config.tiering.local_bytes, config.tiering.local_ms),
+        false => (config.retention_bytes, config.retention_ms),
+    };
+    let written = |ms: u64| rate.saturating_mul(ms) / 1000;
+    let kept = bytes.into_iter().chain(ms.map(written)).min().filter(|_| config.cleanup_delete)?;
+    Some(kept.saturating_add(written(check_ms)).saturating_add(config.local_segment_bytes().into()))
 }
 
 impl View<'_> {
@@ -75,7 +104,11 @@ impl View<'_> {
                     || verdict.down_ms >= Some(config.watch_ms()),
                 disk: self.balancer.term.reports.disk(id),
                 lacks_store: self.replicas.health.demotions.lacks_store(id),
-                ..Node::default()
+                is_last_resort: is_well
+                    && !self.metadata.is_cordoned(id, at_start)
+                    && matches!(self.stored(id).trouble, None | Some(Mark::Flapping)),
+                was_marked: self.metadata.balance().marks(id).is_some(),
+                room: None,
             }
         };
         verdicts.iter().map(node).collect()
@@ -111,20 +144,23 @@ impl Round {
         view: &View<'_>,
         nodes: Vec<Node>,
         last_goal: Option<Goal>,
+        evens_counts: bool,
         momentum: Momentum,
     ) -> Round {
         let moves_leaders = view.local.config.rebalances_leaders;
-        let rules = Rules { config: view.config, last_goal, moves_leaders, momentum };
+        let rules = Rules { config: view.config, last_goal, moves_leaders, evens_counts, momentum };
         Round {
             planner: Planner::new(rules, nodes.clone()),
             nodes,
             sizes: view.balancer.term.reports.sizes(),
             places: Vec::new(),
             copies: BTreeSet::new(),
+            stalled: BTreeSet::new(),
             lagging: BTreeSet::new(),
             next: Some((Arc::default(), 0)),
             is_explanation: false,
             is_what_if: false,
+            evens_counts,
         }
     }
 
@@ -163,14 +199,24 @@ impl Round {
         from: (&str, usize),
         budget: &mut isize,
     ) -> Option<(Arc<str>, usize)> {
+        let staying = self.nodes.iter().filter(|node| node.state != State::Leaving).count().max(1);
         for topic in view.metadata.topics_from(from.0) {
             let settings = view.metadata.configs(&Resource::topic(&topic.name));
             let racks = settings.get(LEADER_RACKS).map_or("", String::as_str);
-            let of_topic = goals::Partition {
+            let facts = goals::Partition {
+                topic: topic.partitions.first().map_or(0, |first| first.log.0 as usize),
+                needs_store: is_tiered(settings),
                 is_internal: topic.internal(),
                 is_pinned: settings.get(TOPIC_BALANCE).is_some_and(|value| !is_true(value)),
                 leader_racks: self.planner.add_leader_racks(&Vec::from_iter(elements(racks))),
                 ..goals::Partition::default()
+            };
+            let shared = TopicFacts {
+                facts,
+                // More replicas than nodes that stay would keep one on a leaving node for ever.
+                replicas_min: view.metadata.wanted_replicas(topic).unwrap_or(0).min(staying),
+                replicas_max: if topic.internal() { staying } else { usize::MAX },
+                config: OnceCell::new(),
             };
             *budget -= COLLECT_WORK;
             for index in if *topic.name == *from.0 { from.1 } else { 0 }..topic.partitions.len() {
@@ -178,13 +224,14 @@ impl Round {
                     return Some((topic.name.clone(), index));
                 }
                 *budget -= COLLECT_WORK;
-                self.add(view, topic, index, of_topic);
+                self.add(view, topic, index, &shared);
             }
+            *budget -= shared.config.get().map_or(0, |_| 4 * COLLECT_WORK);
         }
         None
     }
 
-    fn add(&mut self, view: &View<'_>, topic: &Topic, index: usize, of_topic: goals::Partition) {
+    fn add(&mut self, view: &View<'_>, topic: &Topic, index: usize, shared: &TopicFacts) {
         let (partition, config) = (&topic.partitions[index], &view.config);
         let (log, place) = (partition.log, (topic.id, index as i32));
         let leader = view.sender(partition);
@@ -194,8 +241,31 @@ impl Round {
         let is_within = |at: Option<i64>, ms| at.is_some_and(|at| view.age_ms(at) < ms);
         let was_copied = is_within(last.and_then(|last| last.copied_ms), config.window_ms);
         let is_pinned = is_within(last.and_then(|last| last.pinned_ms), config.window_ms);
-        let load = &measure.load;
+        // A move that was cancelled in its last step is completed.
+        let is_joint = partition.target.is_empty() && !partition.members.incoming.is_empty();
+        let joint = is_joint.then(|| partition.destination());
+        let replicas = joint.as_deref().unwrap_or(&partition.replicas);
+        let count =
+            if partition.target.is_empty() { replicas.len() } else { partition.target.len() };
+        let (load, of_topic, rate) = (&measure.load, shared.facts, measure.growth_rate());
+        let resolve = || TopicConfig::resolve(view.metadata, &view.local.config, &topic.name);
+        let keys = (rate > 0 || of_topic.needs_store).then(|| shared.config.get_or_init(resolve));
+        let isr = leader.and_then(|_| view.replicas.leaders.isr(log));
+        let lags = |node: &NodeId| {
+            isr.is_some_and(|isr| !isr.contains(node)) && view.balancer.watch.of(*node).is_up
+        };
+        // A report may be older than the end of its copy.
+        let is_stalled = load.is_stalled && !partition.members.learners.is_empty();
         let facts = goals::Partition {
+            wanted: Some(count.clamp(shared.replicas_min, shared.replicas_max)),
+            bytes_max: keys.and_then(|k| bytes_max(k, rate, view.local.config.retention_check_ms)),
+            can_offload: keys.is_some_and(TopicConfig::uploads),
+            is_stranded: leader.is_none()
+                && !view.metadata.is_changing(log)
+                && !partition.members.is_quorum(|id| view.metadata.has_replica(partition, id.node)),
+            lagging: replicas.iter().copied().find(lags),
+            is_stalled,
+            is_corrupt: is_stalled && load.is_corrupt,
             bytes: measure.is_known.then_some(load.bytes),
             leader_rate: load.rate_in + load.rate_out,
             request_rate: load.requests,
@@ -204,7 +274,7 @@ impl Round {
             growth_rate: measure.growth_rate(),
             has_leader: leader.is_some(),
             is_in_sync: leader.is_some() && self.check_isr(view, partition),
-            is_pinned: of_topic.is_pinned || is_pinned,
+            is_pinned: of_topic.is_pinned || is_pinned && !self.evens_counts,
             is_resting: is_within(last.map(|last| last.at_ms), config.cooldown_ms),
             was_copied,
             spent_bytes: last.filter(|_| was_copied).map_or(0, |last| last.spent_bytes),
@@ -216,10 +286,9 @@ impl Round {
         if facts.reason.goal().is_some() && partition.added().next().is_some() {
             self.copies.insert(place);
         }
-        // A move that was cancelled in its last step is completed.
-        let is_joint = partition.target.is_empty() && !partition.members.incoming.is_empty();
-        let joint = is_joint.then(|| partition.destination());
-        let replicas = joint.as_deref().unwrap_or(&partition.replicas);
+        if mutant!(Z01, is_stalled, false) {
+            self.stalled.insert(place);
+        }
         if self.planner.add(facts, replicas, &partition.target, &measure.lacking) {
             self.places.push(place);
         }

@@ -41,6 +41,10 @@ pub(super) fn cause(reason: Reason, cause: Cause) -> String {
         Cause::TargetFull(node) => format!("node {} no longer has the space", node.0),
         Cause::TargetUnfit(node) => format!("node {} is down, slow or failing", node.0),
         Cause::Returned(node) => format!("node {} is back", node.0),
+        Cause::Resized => "the topic lacks replicas".into(),
+        Cause::Stalled(node) => format!("the copy to node {} made no progress", node.0),
+        Cause::Refill(node) => format!("node {} is back, and has less than its share", node.0),
+        Cause::Counts => "the counts of replicas or leaders are uneven".into(),
     }
 }
 

@@ -1,4 +1,5 @@
-//! Offloads segments before their local retention is over, while a replica's disk is nearly full.
+//! Offloads segments before their local retention is over, while a replica's disk is nearly full,
+//! or the controller needs room on it for a repair.
 //!
 //! Each pass takes only the oldest segment of every tiered partition, so that a short shortage does
 //! not empty the disks. Replicas share their local start, so a leader also acts for its followers.
@@ -8,9 +9,11 @@ use crate::base::Condition;
 use crate::base::scan::Periodic;
 use crate::context::Context;
 use crate::replicas::Replicas;
-use sordini_log::{LogId, Mono};
+use sordini_btree::BTreeMap;
+use sordini_log::{LogId, Mono, Offset};
 use sordini_marks::Mark;
 use sordini_mutant::mutant;
+use sordini_raft::NodeId;
 
 /// The longest period of the passes, ms.
 const PASS_MS: u64 = 500;
@@ -19,11 +22,34 @@ const HEADROOM_BYTES_MAX: u64 = 1 << 30;
 /// A smaller active segment goes only once in a task interval. A disk may be full of other data,
 /// and each pass would then make a chunk of every partition.
 const ROLL_BYTES_MIN: u64 = 1 << 20;
+/// A request of the controller takes one in so many of a log's segments.
+const REQUEST_DIVISOR: usize = 10;
+
+/// The controller's latest request for room.
+#[derive(Clone, Debug)]
+struct Request {
+    nodes: Vec<NodeId>,
+    until: Mono,
+    /// By log, the local start that satisfies it.
+    starts: BTreeMap<LogId, Offset>,
+}
+
+impl Request {
+    fn wants(&mut self, replicas: &Replicas, log: LogId) -> bool {
+        let (partition, segments) = (replicas.partition(log), replicas.storage().segments(log));
+        let voters = &partition.replicated.replica.hard().configuration.voters;
+        let local = &segments[segments.partition_point(|s| s.next <= partition.start())..];
+        let Some(last) = local.get(local.len() / REQUEST_DIVISOR) else { return false };
+        voters.iter().any(|id| self.nodes.contains(&id.node))
+            && partition.start() < *self.starts.entry(log).or_insert(last.next)
+    }
+}
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pressure {
     /// Whether this node or a peer is short of space.
     is_active: bool,
+    request: Option<Request>,
     passes: Periodic<LogId>,
     /// When the next pass may take small active segments, and whether this one does.
     small_at: Mono,
@@ -50,6 +76,11 @@ impl Tiering {
         let is_short = !replicas.storage().has_room_for(cx.turn.now, headroom);
         let is_full = |node| cx.peers.condition(node) == Some(Condition::DiskFull);
         pressure.is_active = mutant!(O33, is_short || cx.peers.nodes().any(is_full), false);
+        if let Some((nodes, until)) = replicas.load.take_offload() {
+            pressure.request = Some(Request { nodes, until, starts: BTreeMap::new() });
+        }
+        pressure.request.take_if(|request| request.until < now);
+        pressure.is_active |= pressure.request.is_some();
         if !pressure.is_active {
             return;
         }
@@ -68,7 +99,12 @@ impl Tiering {
                 replicas.partitions.leads(log)
                     && replicas.partitions.other_replicas(log).iter().any(|id| is_full(id.node))
             };
-            if replicas.partition(log).config.uploads() && (is_short || has_full_follower()) {
+            let request = self.pressure.request.as_mut();
+            if replicas.partition(log).config.uploads()
+                && (is_short
+                    || has_full_follower()
+                    || request.is_some_and(|r| r.wants(replicas, log)))
+            {
                 self.relieve(replicas, cx, log, out);
             }
         }

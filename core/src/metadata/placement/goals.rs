@@ -1,19 +1,27 @@
-//! The balancer's planner: a pure function from nodes and partitions to moves, in integers and in
-//! slices of bounded work.
+//! The planner of the balancer, decommissions and rebalances: a pure function from nodes and
+//! partitions to moves, in integers and in slices of bounded work.
 //!
 //! It takes the [goals](Goal) in order, and judges the layout after all running and planned moves.
 //! Each move has a reason, and each unmet goal an obstacle. A partition moves once in a plan.
 
+mod counts;
 mod layout;
+mod leader_counts;
 mod levelling;
+mod refill;
 mod repair;
+mod replication;
+#[cfg(test)]
+mod tests;
 
 pub use layout::{Disk, Load};
 
 use crate::base::balance::{Goal, Obstacle, Reason};
 use crate::config::balance::BalanceConfig;
 use crate::metadata::NodeId;
+use counts::Counts;
 use layout::Layout;
+use leader_counts::LeaderCounts;
 use levelling::{Dimension, Levelling};
 use repair::Shedding;
 use sordini_btree::{BTreeMap, BTreeSet};
@@ -71,6 +79,10 @@ pub struct Node {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Partition {
+    /// Equal for the partitions of one topic.
+    pub topic: usize,
+    /// How many replicas it should have; by default as many as it has.
+    pub wanted: Option<usize>,
     /// The local bytes of a replica; none until its leader has reported.
     pub bytes: Option<u64>,
     /// Bytes per second that its leader takes and gives.
@@ -81,7 +93,17 @@ pub struct Partition {
     pub write_rate: u64,
     /// The same if it is higher now.
     pub growth_rate: u64,
+    /// The size at which retention stops that growth.
+    pub bytes_max: Option<u64>,
+    /// Whether its leader needs the object store.
+    pub needs_store: bool,
+    /// Whether its segments can leave the disks once they are uploaded.
+    pub can_offload: bool,
     pub has_leader: bool,
+    /// Whether a majority of its replicas was lost with their disks.
+    pub is_stranded: bool,
+    /// A running node whose replica is not in the ISR.
+    pub lagging: Option<NodeId>,
     /// Whether all replicas on healthy nodes are in the ISR.
     pub is_in_sync: bool,
     pub is_internal: bool,
@@ -98,6 +120,9 @@ pub struct Partition {
     pub is_cancellable: bool,
     /// Whether producers outrun its copy.
     pub is_outrun: bool,
+    /// Whether its copy or rebuild stands still, and whether corrupt records are the cause.
+    pub is_stalled: bool,
+    pub is_corrupt: bool,
     /// From [`Planner::add_leader_racks`]; 0 for any rack.
     pub leader_racks: usize,
 }
@@ -106,6 +131,7 @@ pub struct Partition {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Momentum {
     shedding: BTreeSet<NodeId>,
+    refilling: BTreeSet<NodeId>,
     levelling: [bool; Dimension::ALL.len()],
 }
 
@@ -114,10 +140,12 @@ pub struct Momentum {
 #[non_exhaustive]
 pub struct Rules {
     pub config: BalanceConfig,
-    /// The last goal to plan. Without any, moves are only cancelled.
+    /// The last goal to plan. Cancellations and [required](Step::is_required) moves need none.
     pub last_goal: Option<Goal>,
     /// Whether leaderships follow the order of the replicas.
     pub moves_leaders: bool,
+    /// Whether to even out the counts of replicas and preferred leaders, without any cool-down.
+    pub evens_counts: bool,
     pub momentum: Momentum,
 }
 
@@ -140,6 +168,13 @@ pub struct Step {
     pub cause: Cause,
 }
 
+impl Step {
+    /// Whether a decommission or a replication factor calls for it, whatever the mode.
+    pub fn is_required(&self) -> bool {
+        matches!(self.cause, Cause::Gone(_, State::Leaving) | Cause::Resized)
+    }
+}
+
 /// The facts behind a [`Step`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -160,6 +195,14 @@ pub enum Cause {
     TargetUnfit(NodeId),
     /// The node that was being replaced is back.
     Returned(NodeId),
+    /// It did not have the wanted number of replicas.
+    Resized,
+    /// The copy to this node stands still.
+    Stalled(NodeId),
+    /// This node is healthy again, after repairs have taken its replicas.
+    Refill(NodeId),
+    /// The counts of replicas or preferred leaders were uneven.
+    Counts,
 }
 
 /// A goal, what keeps it from being met, and the node that it is about.
@@ -174,6 +217,8 @@ pub struct Outcome {
     /// With the first partition that is affected, and how many are.
     pub blocked: BTreeMap<Unmet, (Option<usize>, u64)>,
     pub momentum: Momentum,
+    /// The nodes on which offloading uploaded segments would lift a lack of space.
+    pub offload: BTreeSet<NodeId>,
     /// The nodes' loads in their order, before and after the steps.
     pub before: Vec<Load>,
     pub after: Vec<Load>,
@@ -189,21 +234,29 @@ enum Stage {
         is_last_resort: bool,
     },
     LeaderRacks,
+    Refill,
+    ReplicaCounts,
+    LeaderCounts,
     Level(Dimension),
+    Report,
 }
 
-const STAGES: [Stage; 11] = [
+const STAGES: [Stage; 15] = [
     Stage::Cancel,
     Stage::Replace,
     Stage::Racks,
     Stage::Shed { is_last_resort: false },
     Stage::Shed { is_last_resort: true },
     Stage::LeaderRacks,
+    Stage::Refill,
+    Stage::ReplicaCounts,
+    Stage::LeaderCounts,
     Stage::Level(Dimension::LeaderBytes),
     Stage::Level(Dimension::Requests),
     Stage::Level(Dimension::Stored),
     Stage::Level(Dimension::Writes),
     Stage::Level(Dimension::Replicas),
+    Stage::Report,
 ];
 
 /// A stage sorts its partitions into so many ranks, and visits the highest first.
@@ -223,6 +276,13 @@ pub struct Planner {
     ranks: Vec<Vec<u32>>,
     shedding: Shedding,
     levelling: Levelling,
+    counts: Counts,
+    leader_counts: LeaderCounts,
+    /// The nodes that are refilled.
+    refilling: Vec<usize>,
+    /// Whether any partition has the wrong number of replicas, and whether any is out of sync.
+    has_resized: bool,
+    has_degraded: bool,
     /// The work of the current visit beyond one unit.
     work: usize,
     outcome: Outcome,
@@ -240,6 +300,11 @@ impl Planner {
             ranks: Vec::new(),
             shedding: Shedding::default(),
             levelling: Levelling::default(),
+            counts: Counts::default(),
+            leader_counts: LeaderCounts::default(),
+            refilling: Vec::new(),
+            has_resized: false,
+            has_degraded: false,
             work: 0,
             outcome: Outcome::default(),
         }
@@ -259,6 +324,9 @@ impl Planner {
         target: &[NodeId],
         lacking: &[(NodeId, u64)],
     ) -> bool {
+        let count = if target.is_empty() { replicas.len() } else { target.len() };
+        self.has_resized |= partition.wanted.is_some_and(|wanted| wanted != count);
+        self.has_degraded |= replication::is_degraded(&partition);
         self.layout.add(partition, replicas, target, lacking)
     }
 
@@ -287,13 +355,14 @@ impl Planner {
                 self.cursor += 1;
             } else if let Some((stage, partition)) = stage.zip(self.next_ranked()) {
                 self.visit(stage, partition);
-            } else {
+            } else if !stage.is_some_and(|stage| self.improve(stage)) {
                 match stage {
                     Some(stage) => self.end(stage),
                     None => self.outcome.before = self.layout.loads(),
                 }
                 let Some(next) = STAGES.get(self.begun).copied() else {
                     self.outcome.after = self.layout.loads();
+                    self.outcome.steps.retain(|s| s.from != s.to || s.reason == Reason::Cancelled);
                     return Some(std::mem::take(&mut self.outcome));
                 };
                 self.begun += 1;
@@ -303,6 +372,12 @@ impl Planner {
             *budget -= 1 + std::mem::take(&mut self.work) as isize;
         }
         None
+    }
+
+    /// Makes the whole plan in one call.
+    pub fn finish(mut self) -> Outcome {
+        let mut budget = isize::MAX;
+        self.advance(&mut budget).expect("the budget has no limit")
     }
 
     fn next_ranked(&mut self) -> Option<usize> {
@@ -316,14 +391,21 @@ impl Planner {
 
     /// Returns whether the stage has to look at the partitions.
     fn begin(&mut self, stage: Stage) -> bool {
-        let last_goal = self.rules.last_goal;
+        let Rules { last_goal, evens_counts, .. } = self.rules;
         let plans = |goal| last_goal >= Some(goal);
         match stage {
             Stage::Cancel => self.layout.has_running(),
-            Stage::Replace => plans(Goal::Replication) && self.has_departing_nodes(),
-            Stage::Racks => plans(Goal::Racks) && self.layout.has_shared_racks(),
+            Stage::Replace => self.has_resized || self.has_departing_nodes(),
+            Stage::Racks => (evens_counts || plans(Goal::Racks)) && self.layout.has_shared_racks(),
             Stage::Shed { .. } => plans(Goal::DiskSpace) && self.begin_shedding(),
             Stage::LeaderRacks => plans(Goal::Leaders) && self.may_misplace_leaders(),
+            // The goals of even load fill any empty node.
+            Stage::Refill => {
+                last_goal == Some(Goal::Leaders) && !evens_counts && self.begin_refilling()
+            }
+            Stage::ReplicaCounts => evens_counts,
+            Stage::LeaderCounts => evens_counts || self.outcome.steps.iter().any(Step::is_required),
+            Stage::Report => self.has_degraded,
             Stage::Level(dimension) => plans(dimension.goal()) && self.begin_levelling(dimension),
         }
     }
@@ -336,6 +418,10 @@ impl Planner {
             Stage::Racks => self.layout.has_better_rack(p).then_some(0),
             Stage::Shed { is_last_resort } => self.shedding_rank(p, is_last_resort),
             Stage::LeaderRacks => self.has_misplaced_leader(p).then_some(0),
+            Stage::Refill => self.refill_rank(p),
+            Stage::ReplicaCounts => self.is_countable(p).then_some(0),
+            Stage::LeaderCounts => Some(0),
+            Stage::Report => replication::is_degraded(&self.layout.entries[p].facts).then_some(0),
             Stage::Level(dimension) => self.levelling_rank(dimension, p),
         }
     }
@@ -344,10 +430,24 @@ impl Planner {
         match stage {
             Stage::Cancel => self.review(p),
             Stage::Replace => self.replace(p),
+            Stage::Racks if self.rules.evens_counts => self.spread_fully(p),
             Stage::Racks => self.spread(p),
             Stage::Shed { is_last_resort } => self.shed(p, is_last_resort),
             Stage::LeaderRacks => self.place_leader(p),
+            Stage::Refill => self.refill(p),
+            Stage::ReplicaCounts => self.count_replicas(p),
+            Stage::LeaderCounts => self.count_leader(p),
+            Stage::Report => self.report(p),
             Stage::Level(dimension) => self.level(dimension, p),
+        }
+    }
+
+    /// One step of a stage that chooses among the partitions it has visited. False once it is done.
+    fn improve(&mut self, stage: Stage) -> bool {
+        match stage {
+            Stage::ReplicaCounts => self.even_replicas(),
+            Stage::LeaderCounts => self.even_leaders(),
+            _ => false,
         }
     }
 
@@ -359,24 +459,30 @@ impl Planner {
         }
     }
 
-    /// Moves a partition in the layout, and returns the step for further details.
+    /// Moves a partition in the layout, and returns the step for further details. A second move
+    /// amends the step of the first.
     fn plan(&mut self, p: usize, to: &[usize], reason: Reason, cause: Cause) -> &mut Step {
-        let layout = &mut self.layout;
-        let copies = to.iter().any(|node| !layout.replicas(p).contains(node));
-        let step = Step {
-            partition: p,
-            from: layout.ids(layout.replicas(p)),
-            to: layout.ids(to),
-            reason,
-            bytes: if copies && reason != Reason::Cancelled { layout.bytes(p) } else { 0 },
-            is_charged: false,
-            is_redirect: false,
-            cause,
-        };
+        let (layout, steps) = (&mut self.layout, &mut self.outcome.steps);
+        let at = *layout.entries[p].step.get_or_insert(steps.len());
+        if at == steps.len() {
+            steps.push(Step {
+                partition: p,
+                from: layout.ids(layout.replicas(p)),
+                to: Vec::new(),
+                reason,
+                bytes: 0,
+                is_charged: false,
+                is_redirect: reason != Reason::Cancelled && layout.entries[p].running.is_some(),
+                cause,
+            });
+        }
+        let step = &mut steps[at];
+        step.to = layout.ids(to);
+        let copies = step.to.iter().any(|node| !step.from.contains(node));
+        step.bytes = if copies && reason != Reason::Cancelled { layout.bytes(p) } else { 0 };
         layout.relocate(p, to, reason != Reason::Cancelled);
         self.work += 8;
-        self.outcome.steps.push(step);
-        self.outcome.steps.last_mut().expect("as above")
+        step
     }
 
     fn block(&mut self, goal: Goal, obstacle: Obstacle, node: Option<usize>, p: Option<usize>) {

@@ -46,6 +46,7 @@ impl Frame {
             Frame::Cut(message) => message.body.level(),
             Frame::Query(query) => query_level(query),
             Frame::Store(_) => FeatureLevel::CUSTODY,
+            Frame::Load(super::LoadMessage::Offload(_)) => FeatureLevel::OFFLOAD,
             Frame::Load(_) => FeatureLevel::BALANCING,
             Frame::Mirror(_) | Frame::Credentials { .. } => FeatureLevel::MIRRORING,
             Frame::Relay { frame, .. } => frame.level(),

@@ -4,6 +4,7 @@
 use super::EXTENSION;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use sordini_log::LogId;
+use sordini_raft::NodeId;
 
 pub(super) const KIND: u8 = 120;
 
@@ -14,6 +15,8 @@ pub enum LoadMessage {
     /// The controller wants a report.
     Request,
     Report(Box<LoadSlice>),
+    /// The controller needs room on these nodes: some of their uploaded segments should go early.
+    Offload(Vec<NodeId>),
 }
 
 /// A part of a node's report.
@@ -70,16 +73,29 @@ pub struct LogLoad {
     pub is_learner: bool,
     /// Whether producers outrun the accelerated copy that this replica sends.
     pub is_outrun: bool,
+    /// Whether a copy that this replica sends stands still, and whether its corrupt records are the
+    /// cause. Earlier releases neither set nor read these.
+    pub is_stalled: bool,
+    pub is_corrupt: bool,
 }
 
 pub(super) fn put(out: &mut BytesMut, message: &LoadMessage) {
     out.put_slice(&EXTENSION);
     out.put_u8(KIND);
-    let LoadMessage::Report(slice) = message else { return out.put_u8(0) };
+    let slice = match message {
+        LoadMessage::Request => return out.put_u8(0),
+        LoadMessage::Report(slice) => slice,
+        LoadMessage::Offload(nodes) => {
+            out.put_u8(3);
+            put_numbers(out, &[nodes.len() as u64]);
+            return nodes.iter().for_each(|node| out.put_i32(node.0));
+        }
+    };
     out.put_u8(1 + u8::from(slice.node.is_some()));
     put_numbers(out, &[slice.report, slice.index, slice.logs.len() as u64]);
     for one in &slice.logs {
         let flags = u64::from(one.is_learner) | (u64::from(one.is_outrun) << 1);
+        let flags = flags | (u64::from(one.is_stalled) << 2) | (u64::from(one.is_corrupt) << 3);
         put_numbers(out, &[one.log.0, one.bytes, one.rate_in, one.rate_out]);
         put_numbers(out, &[one.requests, one.write_rate, flags]);
     }
@@ -93,6 +109,11 @@ pub(super) fn read(bytes: &mut Bytes) -> Option<LoadMessage> {
     let is_last = match bytes.try_get_u8().ok()? {
         0 => return Some(LoadMessage::Request),
         kind @ (1 | 2) => kind == 2,
+        3 => {
+            let [count] = numbers(bytes)?;
+            let nodes = (0..count).map(|_| bytes.try_get_i32().ok().map(NodeId));
+            return nodes.collect::<Option<_>>().map(LoadMessage::Offload);
+        }
         _ => return None,
     };
     let [report, index, count] = numbers(bytes)?;
@@ -100,7 +121,18 @@ pub(super) fn read(bytes: &mut Bytes) -> Option<LoadMessage> {
         let [log, size, rate_in, rate_out, requests, write_rate, flags] = numbers(bytes)?;
         let (log, is_learner, is_outrun) = (LogId(log), flags & 1 != 0, flags & 2 != 0);
         let bytes = size;
-        Some(LogLoad { log, bytes, rate_in, rate_out, requests, write_rate, is_learner, is_outrun })
+        Some(LogLoad {
+            log,
+            bytes,
+            rate_in,
+            rate_out,
+            requests,
+            write_rate,
+            is_learner,
+            is_outrun,
+            is_stalled: flags & 4 != 0,
+            is_corrupt: flags & 8 != 0,
+        })
     };
     let logs = (0..count).map(log).collect::<Option<Vec<_>>>()?;
     let mut slice = LoadSlice { report, index, logs, node: None };

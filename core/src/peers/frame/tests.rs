@@ -154,12 +154,19 @@ fn all() -> Vec<Frame> {
         Frame::Status(Status { condition: Condition::Stalled, tick: 9, links: vec![link] }),
         Frame::Ping { tick: 8 },
         Frame::Load(LoadMessage::Request),
+        Frame::Load(LoadMessage::Offload(vec![NodeId(1), NodeId(3)])),
         Frame::Mirror(Box::new(MirrorMessage::WantEnds { logs: vec![1, 2] })),
         Frame::Credentials { id: 7, properties: Hidden(Bytes::from_static(b"{}")) },
         Frame::Load(LoadMessage::Report(Box::new(LoadSlice {
             report: 300,
             index: 1,
-            logs: vec![LogLoad { log, bytes: u64::MAX, is_outrun: true, ..Default::default() }],
+            logs: vec![LogLoad {
+                log,
+                bytes: u64::MAX,
+                is_outrun: true,
+                is_stalled: true,
+                ..Default::default()
+            }],
             node: Some(NodeReport { free_bytes: 1 << 40, errors: 3, ..Default::default() }),
         }))),
         Frame::Store(StoreView { process: 1, token: 2, result: (3, true), ..Default::default() }),
@@ -241,7 +248,7 @@ fn a_released_frame_keeps_its_feature_level() {
     for frame in all() {
         let head = frame.head(0).split_off(4);
         let level = match head.strip_prefix(&EXTENSION).unwrap_or(&head[..]) {
-            [29, ..] => 5,
+            [29, ..] | [120, 3, ..] => 5,
             [0..=18 | 20..=23 | 40 | 50..=59 | 70, ..] | [30, 1..=5, ..] => 1,
             [90 | 91, ..] => 2,
             [19 | 100, ..] | [30, 6, 0..=8, ..] => 3,

@@ -6,6 +6,7 @@ use super::{Node, Partition, State};
 use crate::base::balance::Obstacle;
 use crate::config::balance::BalanceConfig;
 use crate::metadata::NodeId;
+use sordini_btree::BTreeMap;
 use sordini_mutant::mutant;
 
 /// A disk of this size may be filled by other programs, as on a laptop or a build machine.
@@ -72,8 +73,15 @@ pub(super) struct Entry {
     len: usize,
     /// Its index in `running`, if it is being reassigned.
     pub running: Option<usize>,
-    /// Whether this plan has moved it.
-    pub is_planned: bool,
+    /// The index of its step, if this plan has moved it.
+    pub step: Option<usize>,
+}
+
+impl Entry {
+    /// Whether this plan or an earlier reassignment moves it.
+    pub fn is_moving(&self) -> bool {
+        self.step.is_some() || self.running.is_some()
+    }
 }
 
 /// A reassignment in progress.
@@ -101,6 +109,12 @@ pub(super) struct Layout {
     leader_racks: Vec<Vec<bool>>,
     loads: Vec<[i128; Dimension::ALL.len()]>,
     leaders: Vec<i128>,
+    /// Replicas by topic and node.
+    by_topic: BTreeMap<(usize, usize), i128>,
+    /// By node, the bytes that could leave for the object store.
+    pub offloadable: Vec<i128>,
+    /// By node, the bytes that stalled moves were to free, which cannot be counted on.
+    stuck: Vec<i128>,
     pub incoming: Vec<i128>,
     /// The sizes of all replicas, and their number.
     pub total_bytes: i128,
@@ -135,6 +149,9 @@ impl Layout {
             leader_racks: vec![Vec::new()],
             loads: vec![[0; Dimension::ALL.len()]; nodes.len()],
             leaders: vec![0; nodes.len()],
+            by_topic: BTreeMap::new(),
+            offloadable: vec![0; nodes.len()],
+            stuck: vec![0; nodes.len()],
             incoming: vec![0; nodes.len()],
             total_bytes: 0,
             total_replicas: 0,
@@ -181,16 +198,20 @@ impl Layout {
             let Some(node) = self.index(*id) else { continue };
             let is_copy = target.contains(id) && !replicas.contains(id);
             copies.extend(is_copy.then_some((node, *bytes)));
-            let rate = if is_copy { facts.growth_rate } else { 0 };
-            let bytes = i128::from(self.config.with_growth(*bytes, rate));
+            let bytes = if is_copy { self.with_growth(&facts, *bytes) } else { i128::from(*bytes) };
             self.incoming[node] += mutant!(V01, mutant!(V04, bytes, 0), 0);
         }
         let running = (!target.is_empty()).then_some(self.running.len());
         if running.is_some() {
-            let replicas = replicas.iter().filter_map(|id| self.index(*id)).collect();
+            let replicas: Vec<usize> = replicas.iter().filter_map(|id| self.index(*id)).collect();
+            for node in &replicas {
+                if facts.is_stalled && !target.contains(&self.nodes[*node].id) {
+                    self.stuck[*node] += i128::from(facts.bytes.unwrap_or(0));
+                }
+            }
             self.running.push(Running { replicas, copies });
         }
-        self.entries.push(Entry { facts, at, len: destination.len(), running, is_planned: false });
+        self.entries.push(Entry { facts, at, len: destination.len(), running, step: None });
         self.spent_bytes += i128::from(facts.spent_bytes);
         self.count(p, 1);
         true
@@ -199,6 +220,9 @@ impl Layout {
     /// Adds a partition to the loads of its nodes, or with -1 takes it off.
     fn count(&mut self, p: usize, sign: i128) {
         let Entry { at, len, facts, .. } = self.entries[p];
+        if len == 0 {
+            return;
+        }
         let leader = self.leader(p);
         let bytes = sign * i128::from(self.bytes(p));
         for node in &self.slots[at..at + len] {
@@ -206,6 +230,8 @@ impl Layout {
             loads[Dimension::Stored as usize] += bytes;
             loads[Dimension::Writes as usize] += sign * i128::from(facts.write_rate);
             loads[Dimension::Replicas as usize] += sign;
+            *self.by_topic.entry((facts.topic, *node)).or_default() += sign;
+            self.offloadable[*node] += if facts.can_offload { bytes } else { 0 };
             self.total_bytes += bytes;
             self.total_replicas += sign;
         }
@@ -223,7 +249,7 @@ impl Layout {
         }
         self.count(p, -1);
         let entry = &mut self.entries[p];
-        (entry.at, entry.len, entry.is_planned) = (self.slots.len(), to.len(), true);
+        (entry.at, entry.len) = (self.slots.len(), to.len());
         self.slots.extend_from_slice(to);
         self.count(p, 1);
     }
@@ -239,7 +265,40 @@ impl Layout {
 
     /// What a copy of a partition takes on its target.
     pub fn need(&self, p: usize) -> i128 {
-        self.config.with_growth(self.bytes(p), self.entries[p].facts.growth_rate).into()
+        self.with_growth(&self.entries[p].facts, self.bytes(p))
+    }
+
+    /// What the rest of a copy takes, with what producers add meanwhile and retention keeps.
+    pub fn with_growth(&self, facts: &Partition, lacking: u64) -> i128 {
+        let bytes_max = mutant!(Z06, facts.bytes_max, None).unwrap_or(u64::MAX);
+        let growth_max = bytes_max.saturating_sub(facts.bytes.unwrap_or(0));
+        let unbounded = self.config.with_growth(lacking, facts.growth_rate);
+        unbounded.min(lacking.saturating_add(growth_max)).into()
+    }
+
+    pub fn count_on(&self, node: usize) -> i128 {
+        self.load(Dimension::Replicas, node)
+    }
+
+    /// How many replicas of this partition's topic a node has.
+    pub fn of_topic(&self, p: usize, node: usize) -> i128 {
+        self.by_topic.get(&(self.entries[p].facts.topic, node)).copied().unwrap_or(0)
+    }
+
+    /// Whether a node could not serve the tiered records of a partition.
+    pub fn lacks_store(&self, p: usize, node: usize) -> bool {
+        self.entries[p].facts.needs_store && self.nodes[node].lacks_store
+    }
+
+    /// Whether a replica can move without harm to racks or leaders, and keeps `to` below `percent`.
+    pub fn is_harmless(&self, p: usize, from: usize, to: usize, percent: u64) -> bool {
+        let replicas = self.replicas(p);
+        let is_placed = |all: &[usize]| self.is_in_leader_racks(p, self.leader_among(all));
+        !replicas.contains(&to)
+            && !self.lacks_store(p, to)
+            && self.neighbours(replicas, from, to) <= self.neighbours(replicas, from, from)
+            && self.room(to, percent) >= Some(self.need(p))
+            && (!is_placed(replicas) || is_placed(&self.replaced(p, replicas, from, to)))
     }
 
     pub fn leader(&self, p: usize) -> usize {
@@ -275,14 +334,16 @@ impl Layout {
 
     /// What further copies may take on a node. Space counts as freed only once it is reported.
     pub fn room(&self, node: usize, percent: u64) -> Option<i128> {
-        let room = self.nodes[node].disk?.room(percent) - self.incoming[node];
+        let Node { room, disk, .. } = &self.nodes[node];
+        let given = room.map(|room| room[usize::from(percent > self.config.disk_max_percent)]);
+        let room = given.or(disk.map(|disk| disk.room(percent)))? - self.incoming[node];
         Some(mutant!(V04, room, room + (self.incoming[node] - self.growth(node)).max(0)))
     }
 
     /// By how much a node's disk grows or shrinks through all moves.
     fn growth(&self, node: usize) -> i128 {
         let stored = self.nodes[node].disk.map_or(0, |disk| i128::from(disk.stored));
-        self.incoming[node].min(self.load(Dimension::Stored, node) - stored)
+        self.incoming[node].min(self.load(Dimension::Stored, node) + self.stuck[node] - stored)
     }
 
     /// The bytes by which a node is fuller than this after all moves.
@@ -342,7 +403,7 @@ impl Layout {
         let entry = &self.entries[p];
         let is_there = |node: &usize| self.nodes[*node].is_up && !self.departs(*node);
         match entry.facts {
-            _ if entry.is_planned || entry.running.is_some() => Err(None),
+            _ if entry.is_moving() => Err(None),
             Partition { is_pinned: true, .. } => Err(Some(Obstacle::Pinned)),
             Partition { has_leader: false, .. } | Partition { is_in_sync: false, .. } => {
                 Err(Some(Obstacle::Unsettled))
@@ -353,12 +414,31 @@ impl Layout {
         }
     }
 
-    /// The replicas with `to` in the place of `from`. The leader stays in its topic's racks.
+    /// The same for the relief of a disk, which cannot wait for replicas that are down or behind.
+    pub fn check_relief(&self, p: usize) -> Result<(), Option<Obstacle>> {
+        let facts = &self.entries[p].facts;
+        let can_change = facts.has_leader
+            && facts.is_cancellable
+            && mutant!(Z03, true, self.replicas(p).iter().all(|node| self.nodes[*node].is_up))
+            && mutant!(Z04, true, facts.is_in_sync);
+        match self.check_copy(p) {
+            Err(Some(Obstacle::Unsettled)) if can_change => {
+                facts.bytes.map(drop).ok_or(Some(Obstacle::NoReport))
+            }
+            checked => checked,
+        }
+    }
+
+    /// The replicas with `to` in the place of `from`. The leader stays in its topic's racks, and on
+    /// a node with the store.
     pub fn replaced(&self, p: usize, replicas: &[usize], from: usize, to: usize) -> Vec<usize> {
         let mut new: Vec<usize> =
             replicas.iter().map(|n| if *n == from { to } else { *n }).collect();
         if !self.is_in_leader_racks(p, self.leader_among(&new)) {
             new.sort_by_key(|node| !self.is_in_leader_racks(p, *node));
+        }
+        if self.lacks_store(p, new[0]) {
+            new.sort_by_key(|node| self.lacks_store(p, *node));
         }
         new
     }

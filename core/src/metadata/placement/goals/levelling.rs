@@ -238,8 +238,7 @@ impl Planner {
 
     /// Moves a partition's leadership or one of its replicas, if that helps.
     pub(super) fn level(&mut self, dimension: Dimension, p: usize) {
-        let entry = self.layout.entries[p];
-        if entry.is_planned || entry.running.is_some() {
+        if self.layout.entries[p].is_moving() {
             return;
         }
         self.work += 2;
@@ -308,6 +307,7 @@ impl Planner {
         let is_bound = layout.is_in_leader_racks(p, from);
         let mut targets = layout.replicas(p).to_vec();
         targets.retain(|to| *to != from && (!is_bound || layout.is_in_leader_racks(p, *to)));
+        targets.retain(|to| !layout.lacks_store(p, *to));
         targets.sort_by_key(|to| self.levelling.levels[*to]);
         let helpful = targets.into_iter().filter(|to| self.gains(dimension, p, from, *to));
         let mut moves = helpful.map(|to| (to, layout.promoted(p, to)));
@@ -330,16 +330,13 @@ impl Planner {
         let mut targets: Vec<usize> = targets.take(TARGETS_MAX).collect();
         targets.sort_by_key(|to| levels[*to]);
         let work = 2 * targets.len();
-        let is_placed =
-            |replicas: &[usize]| layout.is_in_leader_racks(p, layout.leader_among(replicas));
+        let percent = layout.config.disk_goal_percent();
         let found = targets.into_iter().find_map(|to| {
-            let room = layout.room(to, layout.config.disk_goal_percent())?;
-            if room < layout.need(p) || !self.gains(dimension, p, from, to) {
+            if !self.gains(dimension, p, from, to) || !layout.is_harmless(p, from, to, percent) {
                 return None;
             }
             let after = layout.replaced(p, replicas, from, to);
-            let misplaces = is_placed(replicas) && !is_placed(&after);
-            (!misplaces && !self.harms(dimension, p, (from, to), &after)).then_some((to, after))
+            (!self.harms(dimension, p, (from, to), &after)).then_some((to, after))
         });
         self.work += work;
         found

@@ -1,6 +1,6 @@
-//! The goals up to the leaders' racks, and the cancellation of moves that have gone wrong.
+//! The goals of racks, disk space and leaders, and the review of moves that have gone wrong.
 
-use super::levelling::Dimension;
+use super::layout::{Layout, Running};
 use super::{Cause, Planner, RANKS, State, magnitude};
 use crate::base::balance::{Goal, Obstacle, Reason};
 use sordini_btree::BTreeMap;
@@ -44,7 +44,9 @@ impl Planner {
         let removed = || running.replicas.iter().filter(|node| !layout.replicas(p).contains(node));
         let is_back = |node: &usize| layout.nodes[*node].is_up && !layout.departs(*node);
         let is_early = running.copies.iter().all(|(_, lacking)| *lacking > layout.bytes(p) / 2);
-        let is_needless = facts.reason == Reason::LostNode && is_early && removed().all(is_back);
+        let is_futile = goal == Some(Goal::Replication) && facts.is_stalled;
+        let is_needless =
+            (facts.reason == Reason::LostNode && is_early || is_futile) && removed().all(is_back);
         let returned = removed().next().filter(|_| is_needless).map(id).map(Cause::Returned);
         let cause = match goal {
             // Without a leader the replica set cannot change, and the copy may be all that is left.
@@ -54,11 +56,13 @@ impl Planner {
         };
         if let Some(cause) = cause {
             for (node, lacking) in &running.copies {
-                let reserved = i128::from(config.with_growth(*lacking, facts.growth_rate));
+                let reserved = self.layout.with_growth(&facts, *lacking);
                 let incoming = &mut self.layout.incoming[*node];
                 *incoming = (*incoming - reserved).max(0);
             }
             self.plan(p, &running.replicas, Reason::Cancelled, cause);
+        } else if facts.is_stalled && facts.has_leader {
+            self.review_stalled(p, &running, percent);
         } else if let Some(goal) = goal.filter(|_| facts.is_outrun || !facts.has_leader) {
             let obstacle = if facts.has_leader { Obstacle::Outrun } else { Obstacle::NoLeader };
             self.block(goal, obstacle, None, Some(p));
@@ -71,103 +75,34 @@ impl Planner {
         }
     }
 
-    pub(super) fn has_departing_nodes(&self) -> bool {
-        let has_replicas = |node| self.layout.load(Dimension::Replicas, node) > 0;
-        (0..self.layout.nodes.len()).any(|node| self.layout.departs(node) && has_replicas(node))
-    }
-
-    /// For a partition on a departing node: the higher, the fewer replicas it can spare.
-    pub(super) fn danger(&self, p: usize) -> Option<usize> {
-        let (layout, replicas) = (&self.layout, self.layout.replicas(p));
-        replicas.iter().any(|node| layout.departs(*node)).then(|| {
-            let up = replicas.iter().filter(|node| layout.nodes[**node].is_up).count();
-            let spare = up.saturating_sub(replicas.len() / 2 + 1).min(RANKS / 2 - 1);
-            // One that has lost a replica precedes one that merely has few.
-            RANKS - 1 - 2 * spare - usize::from(up == replicas.len())
-        })
-    }
-
-    /// Replaces a partition's replicas on departing nodes.
-    pub(super) fn replace(&mut self, p: usize) {
-        let (entry, config) = (self.layout.entries[p], self.rules.config);
-        let (before, mut first) = (self.layout.replicas(p).to_vec(), None);
-        let mut after = before.clone();
-        for from in before {
-            let state = self.layout.nodes[from].state;
-            // A running move ends by itself, unless it leads to a lost node.
-            let is_moving = entry.running.is_some() && state != State::Lost;
-            if !self.layout.departs(from) || entry.is_planned || is_moving {
-                continue;
-            }
-            let is_operators = entry.running.is_some() && entry.facts.reason == Reason::Operator;
-            let target = match entry.facts {
-                _ if is_operators && !config.forces_replacement() => Err(Obstacle::Pinned),
-                facts if state == State::Draining && facts.is_pinned => Err(Obstacle::Pinned),
-                facts if !facts.has_leader => Err(Obstacle::NoLeader),
-                facts if facts.bytes.is_none() => Err(Obstacle::NoReport),
-                _ => self.target(p, &after, from, config.disk_repair_percent(), |_, _| true),
-            };
-            match target {
-                Ok(to) => {
-                    after = self.layout.replaced(p, &after, from, to);
-                    if first.is_none() || state == State::Lost {
-                        first = Some((self.layout.nodes[from].id, state));
-                    }
-                }
-                // Internal topics shrink to the nodes that stay.
-                Err(Obstacle::NoNode) if entry.facts.is_internal && state == State::Leaving => {}
-                Err(obstacle) => self.block(Goal::Replication, obstacle, Some(from), Some(p)),
-            }
+    /// Reports a copy that stands still, and tries another target once in a cool-down.
+    fn review_stalled(&mut self, p: usize, running: &Running, percent: u64) {
+        let (facts, replicas) = (self.layout.entries[p].facts, self.layout.replicas(p).to_vec());
+        let slowest = running.copies.iter().max_by_key(|(_, lacking)| *lacking);
+        let Some(&(from, _)) = slowest else { return };
+        let goal = facts.reason.goal().unwrap_or(Goal::Replication);
+        let obstacle = if facts.is_corrupt { Obstacle::Corrupt } else { Obstacle::Stalled };
+        mutant!(Z09, self.block(goal, obstacle, Some(from), Some(p)), ());
+        // No other target would get past corrupt records.
+        let stays = facts.is_corrupt || matches!(facts.reason, Reason::Operator | Reason::Other);
+        if stays || facts.is_resting || !facts.is_cancellable || self.layout.departs(from) {
+            return;
         }
-        let Some((node, state)) = first else { return };
-        let reason = match state {
-            _ if entry.running.is_some() && entry.facts.reason.goal().is_none() => {
-                entry.facts.reason
-            }
-            State::Lost => Reason::LostNode,
-            State::Draining => Reason::DrainedNode,
-            _ => Reason::Decommission,
+        let cause = Cause::Stalled(self.layout.nodes[from].id);
+        if goal == Goal::ReplicaLoad {
+            self.plan(p, &running.replicas, Reason::Cancelled, cause);
+            return;
+        }
+        let now = self.layout.neighbours(&replicas, from, from);
+        let allows = |planner: &Planner, to: usize| {
+            let keeps_racks = planner.layout.neighbours(&replicas, from, to) <= now;
+            !running.replicas.contains(&to)
+                && (goal == Goal::Replication || keeps_racks && planner.layout.nodes[to].is_steady)
         };
-        self.plan(p, &after, reason, Cause::Gone(node, state)).is_redirect =
-            entry.running.is_some();
-    }
-
-    /// The best open node to take the replica on `from`, among those that `allows` and that stay
-    /// below `percent`.
-    fn target(
-        &mut self,
-        p: usize,
-        replicas: &[usize],
-        from: usize,
-        percent: u64,
-        allows: impl Fn(&Planner, usize) -> bool,
-    ) -> Result<usize, Obstacle> {
-        self.work += 2 * self.layout.nodes.len();
-        let (layout, need) = (&self.layout, self.layout.need(p));
-        // Small partitions would all go to the emptiest node, which they do not fill.
-        let is_large = i128::from(layout.bytes(p)) * layout.total_replicas >= layout.total_bytes
-            && layout.total_bytes >= i128::from(layout.config.min_bytes);
-        let (mut best, mut obstacle) = (None, Obstacle::NoNode);
-        for (to, node) in layout.nodes.iter().enumerate() {
-            let is_repair = layout.nodes[from].state == State::Lost && node.takes_repairs;
-            let is_open = node.state == State::Open || is_repair;
-            if !is_open || replicas.contains(&to) || !allows(self, to) {
-                continue;
-            }
-            match layout.room(to, percent) {
-                None => obstacle = Obstacle::NoReport,
-                Some(room) if room < need => obstacle = obstacle.max(Obstacle::NoSpace),
-                Some(_) => {
-                    let is_tight = layout.room(to, layout.config.disk_max_percent) < Some(need);
-                    let (fill, count) =
-                        (layout.fill(to, need), layout.load(Dimension::Replicas, to));
-                    let load = if is_large { (fill, count) } else { (count, fill) };
-                    let cost = (layout.neighbours(replicas, from, to), is_tight, load, to);
-                    best = Some(best.map_or(cost, |best| cost.min(best)));
-                }
-            }
+        if let Ok(to) = self.target(p, &replicas, Some(from), percent, allows) {
+            let after = self.layout.replaced(p, &replicas, from, to);
+            self.plan(p, &after, facts.reason, cause);
         }
-        best.map(|(.., to)| to).ok_or(obstacle)
     }
 
     /// Moves one replica of a partition to a rack that has fewer.
@@ -188,9 +123,11 @@ impl Planner {
             is_coming && !replicas.contains(&to) && is_better(self, to)
         });
         let allows = |planner: &Planner, to: usize| {
-            planner.layout.nodes[to].is_steady && is_better(planner, to)
+            planner.layout.nodes[to].is_steady
+                && !planner.layout.lacks_store(p, to)
+                && is_better(planner, to)
         };
-        match self.target(p, &replicas, from, self.rules.config.disk_max_percent, allows) {
+        match self.target(p, &replicas, Some(from), self.rules.config.disk_max_percent, allows) {
             Ok(to) => {
                 let after = self.layout.replaced(p, &replicas, from, to);
                 let cause = Cause::SharedRack(self.layout.nodes[from].id);
@@ -253,10 +190,20 @@ impl Planner {
                 && !planner.shedding.nodes.contains_key(&to)
                 && planner.layout.fill(to, need) + SHED_MARGIN <= fill
         };
-        let target = match self.layout.check_copy(p) {
+        // Near the end of the disk, a node that has only just started is the lesser risk.
+        let is_urgent = self.layout.excess(from, config.disk_repair_percent()) > 0;
+        let is_fit = |to: usize, layout: &Layout| {
+            is_urgent || layout.nodes[to].is_steady && !layout.lacks_store(p, to)
+        };
+        let percent = config.disk_max_percent;
+        let target = match self.layout.check_relief(p) {
             Err(obstacle) => Err(obstacle.unwrap_or(Obstacle::Waiting)),
             Ok(()) if self.shedding.room_max < Some(need) => Err(Obstacle::NoSpace),
-            Ok(()) => self.target(p, &replicas, from, config.disk_max_percent, allows),
+            Ok(()) => self.target(p, &replicas, Some(from), percent, allows).and_then(|_| {
+                let fits =
+                    |planner: &Planner, to| allows(planner, to) && is_fit(to, &planner.layout);
+                self.target(p, &replicas, Some(from), percent, fits).or(Err(Obstacle::Waiting))
+            }),
         };
         match target {
             Ok(to) => {
@@ -280,7 +227,14 @@ impl Planner {
 
     pub(super) fn end_shedding(&mut self) {
         for (node, obstacle) in std::mem::take(&mut self.shedding.nodes) {
-            if self.layout.excess(node, self.rules.config.disk_max_percent) > 0 {
+            let config = self.rules.config;
+            let excess = self.layout.excess(node, config.disk_max_percent);
+            if excess > 0 {
+                let acts = config.pursues(Goal::DiskSpace) && !config.is_paused;
+                let is_lasting = obstacle.is_none_or(|obstacle| obstacle <= Obstacle::Pinned);
+                if acts && is_lasting && self.layout.offloadable[node] >= excess {
+                    self.outcome.offload.insert(self.layout.nodes[node].id);
+                }
                 self.block(
                     Goal::DiskSpace,
                     obstacle.unwrap_or(Obstacle::NoSpace),
@@ -302,7 +256,7 @@ impl Planner {
         let (entry, leader) = (&self.layout.entries[p], self.layout.leader(p));
         let is_placed =
             self.layout.nodes[leader].may_lead && self.layout.is_in_leader_racks(p, leader);
-        !is_placed && entry.facts.has_leader && !entry.is_planned && entry.running.is_none()
+        !is_placed && entry.facts.has_leader && !entry.is_moving()
     }
 
     /// Puts a replica in the topic's racks first. Demoted leaders hand over by themselves.
@@ -313,6 +267,7 @@ impl Planner {
         }
         let placed = || layout.replicas(p).iter().filter(|n| layout.is_in_leader_racks(p, **n));
         let able = placed().copied().filter(|node| layout.nodes[*node].may_lead);
+        let able = able.filter(|node| !layout.lacks_store(p, *node));
         let obstacle = match able.min_by_key(|node| layout.leaders(*node)) {
             None if placed().next().is_none() => Obstacle::NoRack,
             None => Obstacle::Unsettled,

@@ -1,6 +1,8 @@
 use super::*;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
+use sordini_btree::BTreeSet;
+use std::cmp::Reverse;
 
 const SEEDS: u64 = 200;
 

@@ -1,0 +1,216 @@
+//! Tables of small clusters, and the plans that they get.
+
+use super::*;
+use crate::base::balance::Mode;
+
+/// Nodes 0 to 4 with disks of 1,000 bytes, and equal partitions on the first three.
+struct Cluster {
+    rules: Rules,
+    nodes: Vec<Node>,
+    facts: Partition,
+    partitions: usize,
+    target: Vec<NodeId>,
+    unsettled: Option<NodeId>,
+}
+
+/// A name, a change of the cluster, and the expected plan.
+type Row = (&'static str, fn(&mut Cluster), &'static str);
+
+impl Cluster {
+    fn new() -> Cluster {
+        let config = BalanceConfig {
+            mode: Mode::Repair,
+            disk_max_percent: 80,
+            copy_rate: 100,
+            min_bytes: u64::MAX,
+            ..BalanceConfig::default()
+        };
+        let node = |id| Node {
+            id: NodeId(id),
+            is_up: true,
+            may_lead: true,
+            is_steady: true,
+            disk: Some(Disk::new(Some(1000), 800, if id < 3 { 200 } else { 0 })),
+            ..Node::default()
+        };
+        Cluster {
+            rules: Rules { config, last_goal: Some(Goal::Leaders), ..Rules::default() },
+            nodes: (0..5).map(node).collect(),
+            facts: Partition {
+                bytes: Some(200),
+                has_leader: true,
+                is_in_sync: true,
+                is_cancellable: true,
+                ..Partition::default()
+            },
+            partitions: 1,
+            target: Vec::new(),
+            unsettled: None,
+        }
+    }
+
+    fn set(&mut self, node: usize, state: State) -> &mut Cluster {
+        let (node, is_up) = (&mut self.nodes[node], !matches!(state, State::Down | State::Lost));
+        (node.state, node.is_up, node.may_lead) = (state, is_up, is_up);
+        self
+    }
+
+    fn fill(&mut self, node: usize, percent: u64) -> &mut Cluster {
+        self.nodes[node].disk.as_mut().expect("a report").free = 1000 - 10 * percent;
+        self
+    }
+
+    /// The targets, the obstacles and the nodes that offload. It plans in the smallest slices.
+    fn plan(self) -> String {
+        let mut planner = Planner::new(self.rules, self.nodes);
+        let lacking = Vec::from_iter(self.target.first().map(|node| (*node, 50)));
+        for _ in 0..self.partitions {
+            assert!(planner.add(self.facts, &[0, 1, 2].map(NodeId), &self.target, &lacking));
+        }
+        self.unsettled.into_iter().for_each(|node| planner.unsettle(node));
+        let whole = planner.clone().finish();
+        let outcome = std::iter::repeat_with(|| planner.advance(&mut 1)).flatten().next().unwrap();
+        assert_eq!(outcome.steps, whole.steps);
+        let step = |step: &Step| {
+            let nodes: String = step.to.iter().map(|node| node.0.to_string()).collect();
+            format!("{nodes} {}", step.reason.name())
+        };
+        let mut words = Vec::from_iter(outcome.steps.iter().map(step));
+        words.extend(outcome.blocked.keys().map(|(_, obstacle, _)| obstacle.name().to_owned()));
+        words.extend(outcome.offload.iter().map(|node| format!("offload {}", node.0)));
+        words.join(", ")
+    }
+}
+
+#[track_caller]
+fn check(prepare: fn(&mut Cluster), rows: &[Row]) {
+    for (name, change, expected) in rows {
+        let mut cluster = Cluster::new();
+        prepare(&mut cluster);
+        change(&mut cluster);
+        assert_eq!(cluster.plan(), *expected, "{name}");
+    }
+}
+
+#[test]
+fn a_lost_node_is_replaced_by_the_fittest_node_or_reported() {
+    let rows: &[Row] = &[
+        ("plain", |_| (), "312 lost_node"),
+        ("unsteady", |c| c.nodes[3].is_steady = false, "412 lost_node"),
+        ("no store", |c| c.nodes[3].lacks_store = true, "412 lost_node"),
+        ("only that", |c| c.fill(4, 75).nodes[3].lacks_store = true, "123 lost_node"),
+        ("paused", |c| c.rules.config.is_paused = true, "312 lost_node, suspended"),
+        ("off", |c| (c.rules.config.mode, c.rules.last_goal) = (Mode::Off, None), "suspended"),
+        ("no leader", |c| c.facts.has_leader = false, "no_leader"),
+    ];
+    check(|c| c.set(0, State::Lost).facts.needs_store = true, rows);
+}
+
+#[test]
+fn the_space_for_a_repair_follows_retention_and_tiering() {
+    let rows: &[Row] = &[
+        ("unbounded", |_| (), "no_space"),
+        ("bounded", |c| c.facts.bytes_max = Some(300), "312 lost_node"),
+        ("above its bound", |c| c.facts.bytes_max = Some(10), "312 lost_node"),
+        ("loosely bounded", |c| c.facts.bytes_max = Some(800), "no_space"),
+        ("tiered", |c| c.facts.can_offload = true, "no_space, offload 1, offload 4"),
+    ];
+    check(|c| c.set(0, State::Lost).facts.growth_rate = 200, rows);
+}
+
+#[test]
+fn a_decommission_is_planned_in_every_mode() {
+    let rows: &[Row] = &[
+        ("plain", |_| (), "013 decommission"),
+        ("a new node", |c| c.nodes[3].is_steady = false, "013 decommission"),
+        ("noise", |c| _ = c.fill(3, 21), "013 decommission"),
+        ("pinned", |c| c.facts.is_pinned = true, "013 decommission"),
+        ("shrinking", |c| c.facts.wanted = Some(2), "01 decommission"),
+        ("growing", |c| c.facts.wanted = Some(4), "0134 decommission"),
+        ("beside a lost node", |c| _ = c.set(1, State::Lost), "013 decommission, suspended"),
+        ("closed", |c| _ = c.set(3, State::Closed).set(4, State::Down), "no_node"),
+        ("flapping", |c| _ = c.set(3, State::Down).set(4, State::Closed), "014 decommission"),
+    ];
+    let prepare = |c: &mut Cluster| {
+        c.set(2, State::Leaving).nodes[4].is_last_resort = true;
+        (c.rules.config.mode, c.rules.last_goal) = (Mode::Off, None);
+    };
+    check(prepare, rows);
+}
+
+#[test]
+fn a_stalled_copy_is_reported_and_tries_another_target() {
+    // The disk still counts as full.
+    fn stall_relief(c: &mut Cluster) {
+        c.set(0, State::Open).fill(0, 85);
+        (c.facts.reason, c.facts.is_corrupt) = (Reason::DiskSpace, true);
+    }
+    let rows: &[Row] = &[
+        ("plain", |_| (), "412 lost_node, stalled"),
+        ("just redirected", |c| c.facts.is_resting = true, "stalled"),
+        ("no other node", |c| _ = c.set(4, State::Down), "stalled"),
+        ("corrupt", |c| c.facts.is_corrupt = true, "corrupt"),
+        ("an operator's", |c| c.facts.reason = Reason::Operator, "stalled"),
+        ("for load", |c| c.facts.reason = Reason::DiskFill, "012 cancelled, stalled"),
+        ("relief", stall_relief, "no_space, corrupt"),
+        ("needless", |c| _ = c.set(0, State::Open), "012 cancelled"),
+    ];
+    let prepare = |c: &mut Cluster| {
+        c.set(0, State::Lost).target = [3, 1, 2].map(NodeId).into();
+        (c.facts.reason, c.facts.is_stalled) = (Reason::LostNode, true);
+    };
+    check(prepare, rows);
+}
+
+#[test]
+fn a_disk_is_relieved_beside_other_faults() {
+    let rows: &[Row] = &[
+        ("plain", |_| (), "032 disk_space"),
+        ("a node is down", |c| _ = c.set(2, State::Down), "032 disk_space"),
+        ("a rebuild", |c| c.facts.is_in_sync = false, "032 disk_space"),
+        ("no leader", |c| c.facts.has_leader = false, "unsettled"),
+        ("unsteady", |c| c.nodes[3].is_steady = false, "waiting"),
+        ("urgent", |c| c.fill(1, 95).nodes[3].is_steady = false, "032 disk_space"),
+        ("no room", |c| _ = c.fill(3, 75), "no_space"),
+        ("tiered", |c| c.fill(3, 75).facts.can_offload = true, "no_space, offload 1"),
+    ];
+    check(|c| _ = c.fill(1, 85).set(4, State::Closed), rows);
+}
+
+#[test]
+fn a_degraded_partition_without_a_move_is_reported() {
+    let rows: &[Row] = &[
+        ("behind", |_| (), "lagging"),
+        ("a stalled rebuild", |c| c.facts.is_stalled = true, "stalled"),
+        ("lost disks", |c| c.facts.is_stranded = true, "no_leader"),
+        ("moved", |c| _ = c.fill(2, 85), "013 disk_space"),
+    ];
+    check(|c| c.facts.lagging = Some(NodeId(2)), rows);
+}
+
+#[test]
+fn a_returned_node_gets_back_what_repairs_have_moved() {
+    let rows: &[Row] = &[
+        ("plain", |_| (), "312 replica_count"),
+        ("a new node", |c| c.nodes[3].was_marked = false, ""),
+        ("no repair", |c| c.facts.reason = Reason::Operator, ""),
+        ("no room", |c| _ = c.fill(3, 60), ""),
+        ("just back", |c| c.unsettled = Some(NodeId(3)), "unsettled"),
+        ("just repaired", |c| c.facts.is_resting = true, "waiting"),
+        ("pinned", |c| c.facts.is_pinned = true, "pinned"),
+    ];
+    let prepare = |c: &mut Cluster| {
+        (c.partitions, c.facts.reason, c.nodes[3].was_marked) = (2, Reason::LostNode, true);
+    };
+    check(prepare, rows);
+}
+
+#[test]
+fn counts_obey_pins_and_disks() {
+    let rows: &[Row] = &[
+        ("full", |c| _ = c.fill(3, 70), "102 replica_count, no_space"),
+        ("demoted", |c| c.set(3, State::Closed).nodes[1].may_lead = false, "201 replica_count"),
+        ("pinned", |c| c.facts.is_pinned = true, ""),
+    ];
+    check(|c| (c.set(4, State::Down).partitions, c.rules.evens_counts) = (2, true), rows);
+}

@@ -1,0 +1,47 @@
+//! Finds the copies that stand still. Only their leader can tell that from a throttle.
+
+use super::throttle::Throttle;
+use crate::config::balance::BalanceConfig;
+use crate::partition::Partition;
+use sordini_btree::BTreeMap;
+use sordini_log::{LogId, Mono};
+
+/// With short intervals, a stall must still outlast an election or a repeated Append, ms.
+const STALL_MS_MIN: u64 = 3000;
+
+/// The version of a replica set, and the end of its slowest learner if that has responded.
+type Position = (u64, Option<u64>);
+
+/// By log with learners: how far they have come, and when.
+#[derive(Clone, Debug, Default)]
+pub(super) struct StalledCopies(BTreeMap<LogId, (Position, Mono)>);
+
+impl StalledCopies {
+    /// Once in each report. Returns whether this node sends a copy of the log that stands still.
+    pub fn observe(
+        &mut self,
+        partition: &Partition,
+        throttle: &Throttle,
+        is_corrupt: bool,
+        config: &BalanceConfig,
+        now: Mono,
+    ) -> bool {
+        let (log, replica) = (partition.log, &partition.replicated.replica);
+        let members = &replica.hard().configuration;
+        let learners = replica.followers().iter().filter(|f| members.learners.contains(&f.id));
+        let slowest = learners.min_by_key(|learner| learner.ack.held);
+        let Some(slowest) = slowest.filter(|_| partition.leads().is_some()) else { return false };
+        let position = (members.version, slowest.ack.held);
+        let last = self.0.entry(log).or_insert((position, now));
+        let is_complete = slowest.ack.held >= Some(replica.high_watermark());
+        if position != last.0 || is_complete || throttle.holds(log, slowest.id) && !is_corrupt {
+            *last = (position, now);
+        }
+        now.ms_since(last.1) >= config.watch_ms().max(STALL_MS_MIN)
+    }
+
+    /// Forgets the copies that have ended.
+    pub fn retain(&mut self, is_running: impl Fn(LogId) -> bool) {
+        self.0.retain(|log, _| is_running(*log));
+    }
+}
