@@ -135,7 +135,7 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     ("mirror_equal", "a copy has its source's record at each offset, and no other"),
     ("mirror_groups", "a group that moves to a copy neither skips nor repeats a record"),
     ("mirror_live", "a copy catches up or shows its true failure; a cut-over ends or is undone"),
-    ("heals", "a lost node's replicas are replaced in time, whoever is the controller"),
+    (HEALS, "a lost node's replicas are replaced in time, whoever is the controller"),
     ("repair_explained", "a missing replica or a full disk is repaired, or has a working remedy"),
     ("votes_placed", "metadata votes end on live nodes, and spread over racks"),
     ("leaders_leave", "slow, flapping and demoted nodes hand over their leaderships"),
@@ -211,6 +211,9 @@ pub const KEPT: &str = "records_kept";
 /// The check of slow consumers and narrow links.
 pub const REPLAYS: &str = "replays_advance";
 
+/// The check of replaced replicas.
+pub const HEALS: &str = "heals";
+
 /// Which checks a scenario wants.
 #[derive(Clone, Debug)]
 pub struct Wanted {
@@ -222,6 +225,8 @@ pub struct Wanted {
     pub available_within: Nanos,
     /// Whether every seed has the calm fork of `advances`.
     pub always_has_calm_fork: bool,
+    /// Whether self-repair must be complete when the span ends.
+    pub heals_in_span: bool,
 }
 
 impl Default for Wanted {
@@ -232,6 +237,7 @@ impl Default for Wanted {
             converged_within: 60 * SECOND,
             available_within: 20 * SECOND,
             always_has_calm_fork: false,
+            heals_in_span: false,
         }
     }
 }
@@ -251,9 +257,12 @@ impl Wanted {
                 wanted.available_within = within.unwrap_or(wanted.available_within);
             } else if kind == ADVANCES {
                 wanted.always_has_calm_fork = true;
+            } else if kind == HEALS {
+                wanted.heals_in_span = true;
             } else {
                 let found = CHECKS.iter().position(|c| c.name == kind);
-                let names = CHECKS.iter().map(|c| c.name).chain([CONVERGED, AVAILABLE, ADVANCES]);
+                let names =
+                    CHECKS.iter().map(|c| c.name).chain([CONVERGED, AVAILABLE, ADVANCES, HEALS]);
                 let names: Vec<&str> = names.collect();
                 chosen[found.ok_or_else(|| params.wrong_choice("kind", &names))?] = true;
             }

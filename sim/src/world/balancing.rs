@@ -15,9 +15,11 @@
 //! | `layout` | nodes and partitions at one moment, and the moves that are permitted |
 //! | `decisions` | `balance_calm` and `balance_harmless` |
 //! | `goals` | `heals`, `leaders_leave`, `votes_placed` and `balance_reaches` |
+//! | `deadline` | `heals`, where a scenario names it |
 //! | `explained` | `explain_true` |
 //! | `stalls` | `repair_explained` |
 
+mod deadline;
 mod decisions;
 mod explained;
 mod goals;
@@ -29,7 +31,7 @@ mod timeline;
 use super::World;
 use super::audit::PATIENCE;
 use super::auditor::{only, require};
-use crate::check::{AVAILABLE, CONVERGED};
+use crate::check::{AVAILABLE, CONVERGED, HEALS};
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::load::operator::{Setting, alteration};
@@ -44,7 +46,6 @@ const SETTLES: &str = "balance_settles";
 const REACHES: &str = "balance_reaches";
 const HARMLESS: &str = "balance_harmless";
 const CALM: &str = "balance_calm";
-const HEALS: &str = "heals";
 const LEADERS: &str = "leaders_leave";
 const VOTES: &str = "votes_placed";
 const EXPLAINED: &str = "explain_true";
@@ -99,6 +100,7 @@ impl World {
 
     /// The steady phase: under constant load, moves must end with all goals met.
     pub fn await_balance(&mut self) -> Result<(), Failure> {
+        self.judge_deadline()?;
         let is_judged = self.checks_balance() && !self.balancing.is_over;
         self.ledger.balance.is_steady = is_judged;
         let settled = if is_judged { self.judge_balance() } else { Ok(()) };

@@ -14,8 +14,11 @@ use sordini_core::metadata::{Metadata, NodeId};
 use sordini_log::{LogId, Offset};
 use std::fmt;
 
-/// Copies that the balancer runs to one node at a time.
-const COPIES_MAX: usize = 2;
+/// The copies that a node receives at a time for one goal, in seconds at the throttled rate. A
+/// larger copy counts as one second.
+const COPY_SECONDS_MAX: u64 = 2;
+/// No copy counts as stalled before it is so old.
+const STALL: Nanos = 3 * SECOND;
 /// Percentage points by which a disk may differ from its last report.
 const DISK_SLACK: u64 = 3;
 /// How old a report of a healthy node can be.
@@ -35,6 +38,12 @@ struct Move {
     bytes: u64,
     /// Whether it certainly counts against the budget of the copies that only even out load.
     is_charged: bool,
+    /// Whether it may give a returned node a replica that a repair has moved.
+    is_refill: bool,
+    /// Whether it gives a running copy another target.
+    is_redirect: bool,
+    /// The size that the controller knew.
+    noted_bytes: u64,
 }
 
 impl Move {
@@ -184,6 +193,8 @@ impl Case<'_> {
                     if known != Some((at, stored.reason)) {
                         let from = self.before.destinations.get(&log);
                         let from = from.filter(|_| partition.target.is_empty());
+                        let is_refill = stored.reason == Reason::ReplicaCount
+                            && known.is_some_and(|(_, why)| why.goal() == Some(Goal::Replication));
                         last = Some(after.moves.len());
                         after.moves.push(Move {
                             name: format!("{}-{index}", topic.name),
@@ -194,7 +205,12 @@ impl Case<'_> {
                             at,
                             bytes: self.timeline.size(log, at),
                             is_charged: stored.reason.goal() == Some(Goal::ReplicaLoad)
+                                && !is_refill
                                 && !self.may_have_empty_node(),
+                            is_refill,
+                            is_redirect: self.before.running.contains_key(&log)
+                                && known.is_some_and(|(began, _)| began + STALL <= at),
+                            noted_bytes: stored.bytes,
                         });
                         match stored.reason {
                             Reason::Cancelled => after.cancelled_at = now,
@@ -298,8 +314,9 @@ impl Case<'_> {
     /// The mode, pins, rests and slots allow a move.
     fn permission(&self, one: &Move, goal: Goal, after: &Decisions) -> Result<(), String> {
         let is_replacement = one.reason == Reason::LostNode;
+        let needed = if one.is_refill { Goal::Replication } else { goal };
         let allows =
-            |s: &Settings| s.pursues(goal) || is_replacement && s.is_forced && !s.is_paused;
+            |s: &Settings| s.pursues(needed) || is_replacement && s.is_forced && !s.is_paused;
         let settings = &after.settings;
         if !allows(&self.before.settings) && !allows(settings) {
             return Err("the mode or a pause forbids that".into());
@@ -312,6 +329,7 @@ impl Case<'_> {
             let rest = match goal {
                 _ if is_replacement => 0,
                 _ if earlier.reason == Reason::Operator => settings.window,
+                _ if one.is_refill => settings.cooldown,
                 Goal::ReplicaLoad if earlier.is_copy() && earlier.reason != Reason::Cancelled => {
                     settings.window
                 }
@@ -322,14 +340,19 @@ impl Case<'_> {
                 return Err(format!("it has to rest for {} ms after: {earlier}", rest / MS));
             }
         }
-        // A copy without a leader takes no slot.
+        // A copy without a leader takes no slot, nor does one that stands still.
         let is_settled = self.timeline.changed_at() + 2 * SECOND < one.at;
         for id in one.added().filter(|_| is_settled) {
             let copies = after.own_running().filter(|other| {
-                other.added().any(|to| to == id) && self.world.leader(other.log).is_some()
+                other.added().any(|to| to == id)
+                    && self.world.leader(other.log).is_some()
+                    && other.reason.goal() == Some(goal)
+                    && other.at + STALL > one.at
             });
-            if copies.count() > COPIES_MAX {
-                return Err(format!("node {id} receives more than {COPIES_MAX} copies at once"));
+            let rate = settings.copy_rate.max(self.before.settings.copy_rate);
+            let bytes: u64 = copies.map(|other| other.noted_bytes.min(rate)).sum();
+            if bytes > rate.saturating_mul(COPY_SECONDS_MAX) {
+                return Err(format!("node {id} receives {bytes} bytes at once, at {rate} B/s"));
             }
         }
         Ok(())
@@ -414,6 +437,7 @@ impl Case<'_> {
         let kept = || one.to.iter().copied().filter(|id| one.from.contains(id));
         let better = layout.nodes.values().find(|node| {
             node.is_open()
+                && !one.is_redirect
                 && !one.from.contains(&node.id)
                 && layout.spread(kept().chain([node.id])) > spread
                 && timeline.was(node.id, State::Well, one.at, NOTICE)
