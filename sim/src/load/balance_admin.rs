@@ -24,13 +24,14 @@ pub const ROW: Row = Row {
     parameters: &[(
         "does",
         "\"explain\"",
-        "some of: explain reassign demote pin racks pause resume",
+        "some of: explain reassign demote pin racks pause resume advise",
     )],
     make,
     draw: no_parameters,
 };
 
-const ACTIONS: [&str; 7] = ["explain", "reassign", "demote", "pin", "racks", "pause", "resume"];
+const ACTIONS: [&str; 8] =
+    ["explain", "reassign", "demote", "pin", "racks", "pause", "resume", "advise"];
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -47,6 +48,7 @@ struct BalanceAdmin {
     step: Single<Step, ()>,
     demoted: Option<u32>,
     has_pinned: bool,
+    is_advised: bool,
 }
 
 fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
@@ -57,7 +59,7 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         params.bad(format_args!("does: expected some of {}; got \"{names}\"", ACTIONS.join(" ")))
     })?;
     let (does, step) = (does.into(), Single::default());
-    Ok(Arc::new(BalanceAdmin { does, step, demoted: None, has_pinned: false }))
+    Ok(Arc::new(BalanceAdmin { does, step, demoted: None, has_pinned: false, is_advised: false }))
 }
 
 fn illegal(what: impl std::fmt::Debug) -> Failure {
@@ -136,6 +138,10 @@ impl BalanceAdmin {
                 alter(topic, "balance", self.has_pinned.then_some("false"))
             }
             "racks" => alter(topic, "leader.racks", Some(&rack(ctx.chance.below(2) as u32))),
+            "advise" => {
+                self.is_advised = !self.is_advised;
+                alter(Resource::broker(None), "balance.mode", self.is_advised.then_some("advise"))
+            }
             "pause" => alter(Resource::broker(None), "balance.paused", Some("true")),
             "resume" => alter(Resource::broker(None), "balance.paused", None),
             _ => Step::Ask(question(ctx)),

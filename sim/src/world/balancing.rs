@@ -17,11 +17,13 @@
 //! | `goals` | `heals`, `leaders_leave`, `votes_placed` and `balance_reaches` |
 //! | `deadline` | `heals`, where a scenario names it |
 //! | `explained` | `explain_true` |
+//! | `fitness` | lost marks, and the leaders of tiered partitions |
 //! | `stalls` | `repair_explained` |
 
 mod deadline;
 mod decisions;
 mod explained;
+mod fitness;
 mod goals;
 mod layout;
 mod settings;
@@ -64,6 +66,7 @@ pub(super) struct Balancing {
     timeline: Timeline,
     decisions: decisions::Decisions,
     explained: explained::Explained,
+    fitness: fitness::Fitness,
 }
 
 impl World {
@@ -92,6 +95,8 @@ impl World {
         }
         self.judge_decisions(id)?;
         if self.sample_timeline() && self.predicts_balance() {
+            self.judge_losses()?;
+            self.judge_tiered_leaders()?;
             self.judge_replacement()?;
             self.judge_explanation()?;
         }

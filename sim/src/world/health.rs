@@ -12,12 +12,14 @@ impl World {
         let is_lost = |node: u32| self.nodes[node as usize].is_lost();
         let is_synced =
             |node: &Node| self.scenario.cluster || node.shard.node().storage().is_synced();
+        let has_level = |node: &Node| node.shard.node().metadata().pending_level().is_none();
         self.members().all(|node| node.listening && is_synced(node) || node.is_lost())
             && self.clients.iter().all(|client| client.is_finished() || is_lost(client.node()))
             && (!self.scenario.cluster
                 || self.is_led()
                     && self.is_whole()
                     && self.unfinished_resize().is_none()
+                    && self.members().filter(|node| node.listening).all(has_level)
                     && self.unshared_floor().is_none())
     }
 

@@ -60,10 +60,16 @@ impl Layout {
     fn replaceable_on(&self, node: &Machine) -> Option<String> {
         let limit = self.settings.disk_limit(Goal::Replication);
         let own = self.partitions.iter().filter(|p| p.replicas.contains(&node.id));
-        own.filter(|p| p.leader.is_some() && !p.is_moving).find_map(|partition| {
-            let (name, id, to) = (&partition.name, node.id, self.targets(partition, limit).next()?);
-            Some(format!("{name} has a replica on node {id}, and node {} could take it", to.id))
-        })
+        // The survivor of two replicas is copied without a leader.
+        let is_open = |id: &u32| self.nodes.get(id).is_some_and(Machine::is_open);
+        let has_survivor = |p: &Placed| p.replicas.len() == 2 && p.replicas.iter().any(is_open);
+        own.filter(|p| (p.leader.is_some() || has_survivor(p)) && !p.is_moving).find_map(
+            |partition| {
+                let (name, id, to) =
+                    (&partition.name, node.id, self.targets(partition, limit).next()?);
+                Some(format!("{name} has a replica on node {id}, and node {} could take it", to.id))
+            },
+        )
     }
 
     fn replica_on_lost_node(&self) -> Option<String> {
