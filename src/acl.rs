@@ -257,6 +257,9 @@ fn add(args: &AddArgs) -> Result<()> {
             Err(error) => refused.push(error),
         }
     }
+    if args.user.starts_with("Group:") {
+        check::warn_if_groups_are_unused(cluster);
+    }
     combine_errors(refused)
 }
 

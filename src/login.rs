@@ -20,7 +20,7 @@ impl ProfileArg {
     fn name(self) -> Result<String> {
         let chosen = self.profile.or_else(|| connect::variable(PROFILE_VARIABLE));
         chosen.or_else(profile::default_name).context(
-            "a login belongs to a profile; create one with `sordini profile set`, and add --profile",
+            "a login needs a profile; create one with `sordini profile set`, and add --profile",
         )
     }
 }

@@ -275,7 +275,7 @@ Examples:
   sordini schema list
 
 Credentials are client properties, given with -X, --command-config or a profile:
-  basic.auth.credentials.source=SASL_INHERIT    the SASL user and password of the brokers
+  basic.auth.credentials.source=SASL_INHERIT    the brokers' SASL password or OAuth token
   basic.auth.user.info=NAME:PASSWORD            another login
   bearer.auth.token=TOKEN                       an OAuth token, or that of --http-token
 An https:// URL uses the brokers' ssl.* settings, unless schema.registry.ssl.* overrides them.";

@@ -143,7 +143,8 @@ fn a_check_names_what_decides() {
     let shell = start(dir.path(), &[ADMIN, OPEN]);
     shell.ok("acl add app read --topic orders-*");
     shell.ok("acl add * all --topic orders-eu --deny --host 10.0.0.0/8");
-    shell.ok("acl add Group:ops write --topic orders-*");
+    let added = shell.run("acl add Group:ops write --topic orders-*", "");
+    assert!(added.status.success() && text(&added.stderr).contains("matches nobody until"));
     for (asked, code, why) in [
         ("app describe --topic orders-us", 0, "allow User:app read on topic prefix \"orders-\""),
         ("app read --topic orders-eu --host 10.1.2.3", 1, "deny User:* all"),

@@ -10,6 +10,7 @@ use sordini_client::Cluster;
 use sordini_client::admin::ConfigResource;
 use sordini_core::acl::{ANY, Acl, Acls, Asker, Authorizer, Operation, Reason};
 use sordini_core::auth::{Groups, Principal};
+use sordini_wire::message::describe_cluster::DescribeClusterRequest;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -71,6 +72,22 @@ impl Settings {
 
     fn reads_groups(&self) -> bool {
         self.0.iter().any(|(key, value)| key.ends_with(GROUPS_CLAIM) && !value.is_empty())
+    }
+}
+
+/// Warns if the broker is known to read no groups, so that an ACL for one matches nobody.
+pub fn warn_if_groups_are_unused(cluster: &mut Cluster) {
+    // Asking without the permission would leave a denial in the audit log.
+    let request = DescribeClusterRequest {
+        include_cluster_authorized_operations: true,
+        ..Default::default()
+    };
+    let operations = cluster.call(&request).map_or(0, |said| said.cluster_authorized_operations);
+    let is_unset = |all: Settings| all.get(GROUPS_CLAIM).is_ok() && !all.reads_groups();
+    if operations & (1 << Operation::DescribeConfigs as i32) != 0
+        && Settings::read(cluster).is_ok_and(is_unset)
+    {
+        warn(&format!("an ACL for a group matches nobody until the brokers set {GROUPS_CLAIM}"));
     }
 }
 
@@ -164,4 +181,4 @@ Examples:
   sordini acl check alice read --topic orders --group billing
   sordini acl check bob write --topic orders --member-of ops --host 10.1.2.3
 
-The exit code is 1 if an operation is denied. It needs describe and describe-configs on the cluster.";
+The exit code is 1 for a denial. You need describe and describe-configs on the cluster.";

@@ -60,7 +60,7 @@ fn review_acls(metadata: &Metadata, notes: &mut Vec<String>) {
         } else if acl.flaw(FeatureLevel::BASE).is_some() {
             notes.push(format!(
                 "the ACL `{acl}` applies here; Kafka before 4.4 and feature levels below {} ignore \
-                 subnets",
+                 subnets and groups",
                 FeatureLevel::ACL_SUBNETS
             ));
         }

@@ -220,7 +220,7 @@ impl Comparison {
             changes.note(acl, &format!("it matches no request here: {flaw}"));
             dormant.extend((flaw == Flaw::Level && !acl.grant.allows).then_some(&acl.pattern));
         }
-        let why = format!("an ACL of the source denies a subnet, and {}", Flaw::Level);
+        let why = format!("an ACL of the source denies a subnet or group, and {}", Flaw::Level);
         let topics = dormant.into_iter().flat_map(|pattern| self.scope.copies.matching(pattern));
         changes.unprotected.extend(topics.map(|topic| (topic.clone(), why.clone())));
     }
