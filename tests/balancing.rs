@@ -84,6 +84,34 @@ fn a_lost_node_is_replaced_as_explained_once_the_pause_ends() {
 }
 
 #[test]
+fn a_decommission_does_what_its_previews_show_even_during_a_pause() {
+    let (dir, layout) = (scratch(), Layout::new(4));
+    // No mark or full disk may change the plan on a loaded machine.
+    let args = ["--set", "balance.disk.max.percent=100", "--set", "balance.interval.ms=600000"];
+    let _nodes = start_all(1..=4, |id| layout.start(id, dir.path(), &args));
+    let brokers = layout.brokers();
+    let run = |words: &str| sordini(words.split(' ').chain(["--broker", &brokers]), "");
+    let ask = |words: &str| parsed(&run(&format!("{words} --json")));
+    assert_eq!(ask("cluster balance pause")["paused"], true);
+    assert!(run("topic create t --partitions 11 --replicas 2").status.success());
+    assert!(run("cluster check --wait 60").status.success());
+    until("previews that agree", || {
+        let explained = targets(&ask("cluster balance explain --without 4"));
+        !explained.is_empty() && explained == targets(&ask("cluster decommission 4 --dry-run"))
+    });
+    let shown = ask("cluster decommission 4");
+    assert!(!targets(&shown).is_empty(), "{shown}");
+    until("the replicas that were shown", || {
+        let topic = ask("topic describe t");
+        items(&shown["moves"]).iter().all(|one| {
+            let is_it =
+                |p: &Value| p["partition"] == one["partition"] && p["replicas"] == one["to"];
+            items(&topic["partitions"]).iter().any(is_it)
+        })
+    });
+}
+
+#[test]
 fn a_secured_cluster_reports_a_starved_node_and_demotes_another_while_one_is_down() {
     let mut cluster = SecuredCluster::found(|_, _| QUICK.map(str::to_owned).into());
     cluster.ok(1, "topic create t --partitions 6 --replicas 3", "");
