@@ -177,6 +177,15 @@ pub fn all(cluster: &mut Cluster) -> Result<Vec<Quota>> {
 impl Quota {
     /// Sets or removes these quotas.
     pub fn alter(&self, cluster: &mut Cluster, remove: bool) -> Result<()> {
+        self.send(cluster, remove, false)
+    }
+
+    /// Asks the controller whether it would set them.
+    pub fn validate(&self, cluster: &mut Cluster) -> Result<()> {
+        self.send(cluster, false, true)
+    }
+
+    fn send(&self, cluster: &mut Cluster, remove: bool, validate_only: bool) -> Result<()> {
         let entity = self.entity.iter().map(|(kind, name)| EntityData {
             entity_type: kind.as_str().into(),
             entity_name: name.as_deref().map(Str::from),
@@ -190,7 +199,8 @@ impl Quota {
         });
         let entry =
             EntryData { entity: entity.collect(), ops: ops.collect(), ..Default::default() };
-        let request = AlterClientQuotasRequest { entries: vec![entry], ..Default::default() };
+        let request =
+            AlterClientQuotasRequest { entries: vec![entry], validate_only, ..Default::default() };
         cluster.call_controller(&request)?.entries.iter().try_for_each(|done| {
             check_code(done.error_code, done.error_message.as_deref(), || format!("change {self}"))
         })

@@ -1,6 +1,7 @@
 //! The commands as people use them, against a broker in a process of its own.
 
 mod damaged;
+mod definitions;
 mod examples;
 mod failover;
 mod guards;

@@ -9,7 +9,7 @@ mod topics;
 
 pub use configs::{
     ConfigResource, alter_configs, alter_group_configs, alter_subscription, describe_configs,
-    describe_group_configs, describe_subscription,
+    describe_group_configs, describe_subscription, validate_group_configs,
 };
 pub use topics::{describe_topic, describe_topics};
 

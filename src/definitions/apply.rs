@@ -1,23 +1,26 @@
 //! `sordini definitions apply`: compares a file with a cluster, and adds what is missing.
 
+use super::validate::validate;
 use super::{Configs, Definitions, acls, values};
 use crate::cli::BrokerArg;
 use crate::cluster::features::is_sordini;
+use crate::cluster::resize::survey::reassignments;
+use crate::cluster::visibility::may_describe_cluster;
 use crate::confirm::Confirm;
 use crate::group::config::DYNAMIC_GROUP_CONFIG;
-use crate::output::{Progress, combine_errors, count, listing, story, visible, warn};
+use crate::output::{Progress, combine_errors, count, listing, visible, warn};
 use crate::quota::{self, Quota};
 use crate::topic::SOURCE_TOPIC;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use clap::Args;
 use serde_json::{Value, json};
 use sordini_client::admin::{self, ConfigResource, NewTopic};
-use sordini_client::{Cluster, ErrorCode, Str, check_code, error_code};
+use sordini_client::{Cluster, Str, check_code};
 use sordini_core::acl::Kind;
-use sordini_core::config::table;
+use sordini_core::config::{group, table};
 use sordini_core::metadata::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
 use sordini_wire::message::create_acls::{AclCreation, CreateAclsRequest};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -26,8 +29,10 @@ Examples:
   sordini definitions apply definitions.json --dry-run
   sordini definitions apply definitions.json --replicas 1 --yes
 
-It can be repeated. On Kafka, it skips and names the configs that only Sordini has, and those of
-tiered storage. The ACLs come last, since they may lock you out.";
+The brokers check the whole file before anything is changed, and a second run changes nothing. An
+existing topic with other partitions is an error, and one with other replicas a warning; -1 stands
+for the default, and matches any number. On Kafka, it skips and names the configs that only Sordini
+has, and those of tiered storage. The ACLs come last, since they may lock you out.";
 
 /// `sordini definitions apply`
 #[derive(Args, Debug)]
@@ -50,7 +55,8 @@ pub struct ApplyArgs {
     broker: BrokerArg,
 }
 
-enum Change {
+/// One step of a plan.
+pub enum Change {
     CreateTopic(NewTopic),
     /// The first lookup of a coordinator creates its topic.
     CreateInternal(&'static str),
@@ -58,6 +64,16 @@ enum Change {
     ConfigureGroup(String, Configs),
     Quota(Quota),
     Acl(AclCreation),
+}
+
+/// How a cluster differs from a file.
+#[derive(Default)]
+struct Plan {
+    changes: Vec<Change>,
+    /// Differences that keep the file from being applied.
+    conflicts: Vec<anyhow::Error>,
+    /// Differences that stay, each with its remedy.
+    kept: Vec<String>,
 }
 
 /// Runs the command.
@@ -69,8 +85,10 @@ pub fn run(args: &ApplyArgs) -> Result<()> {
         file.drop_what_kafka_lacks();
     }
     let left_out = std::mem::take(&mut file.left_out);
-    let changes = plan(cluster, file, args)?;
-    validate(cluster, wait, &changes, args.confirm.is_dry_run())?;
+    let Plan { changes, conflicts: mut errors, kept } = plan(cluster, file, args)?;
+    kept.iter().for_each(|difference| warn(difference));
+    errors.extend(validate(cluster, wait, &changes, args.confirm.is_dry_run())?);
+    combine_errors(errors).context("nothing was changed")?;
     let rows = changes.iter().map(Change::row).collect::<Result<Vec<_>>>()?;
     listing(args.json, &["change", "name", "values"], &rows)?;
     left_out.iter().for_each(|what| eprintln!("left out: {}", visible(what)));
@@ -99,10 +117,18 @@ pub fn run(args: &ApplyArgs) -> Result<()> {
         }
     }
     eprintln!("made {} of {what}", changes.len() - errors.len());
+    if !kept.is_empty() {
+        eprintln!(
+            "left {} from the file; see the warnings",
+            count(kept.len() as u64, "difference")
+        );
+    }
     combine_errors(errors)
 }
 
 const ACLS_PER_REQUEST: usize = 1000;
+/// As a number of partitions or replicas: the brokers' default.
+const DEFAULT: i32 = -1;
 
 impl Definitions {
     fn drop_what_kafka_lacks(&mut self) {
@@ -123,15 +149,19 @@ impl Definitions {
     }
 }
 
-/// Fails before anything is changed if the file cannot be met.
-fn plan(cluster: &mut Cluster, file: Definitions, args: &ApplyArgs) -> Result<Vec<Change>> {
+/// Compares everything that the file says with the cluster.
+fn plan(cluster: &mut Cluster, file: Definitions, args: &ApplyArgs) -> Result<Plan> {
     let topics = admin::describe_topics(cluster)?.into_iter();
     let topics = BTreeMap::from_iter(topics.map(|t| (t.name.to_string(), t.partitions)));
     let counts =
         BTreeMap::from_iter(topics.iter().map(|(name, all)| (name.clone(), all.len() as i32)));
     let node = cluster.nodes()?.keys().next().copied();
-    let mut changes = Vec::new();
-    for (name, topic) in file.topics {
+    let may_list_moves = may_describe_cluster(cluster)?;
+    let moving = if may_list_moves { reassignments(cluster)? } else { BTreeMap::new() };
+    let Plan { mut changes, mut conflicts, mut kept } = Plan::default();
+    let mut progress = Progress::pieces(file.topics.len() as u64, "topics");
+    for ((name, topic), done) in file.topics.into_iter().zip(0..) {
+        progress.set(done);
         let (mut configs, wanted) = (topic.configs, topic.partitions);
         let replicas = args.replicas.unwrap_or(topic.replicas);
         let Some(found) = counts.get(&name) else {
@@ -140,18 +170,44 @@ fn plan(cluster: &mut Cluster, file: Definitions, args: &ApplyArgs) -> Result<Ve
             changes.push(Change::CreateTopic(new));
             continue;
         };
-        ensure!(*found == wanted, "{name} has {found} partitions here, and {wanted} in the file");
-        if let Some(other) = topics[&name].iter().find(|p| p.replicas.len() != replicas as usize) {
-            warn(&format!(
+        if wanted != DEFAULT && *found != wanted {
+            let remedy = match *found < wanted {
+                true => format!("add them with `sordini topic alter {name} --partitions {wanted}`"),
+                false => "partitions cannot be removed, so correct the file".into(),
+            };
+            let why =
+                anyhow!("{name} has {found} partitions here, and {wanted} in the file; {remedy}");
+            conflicts.push(why);
+        }
+        let other = topics[&name]
+            .iter()
+            .map(|p| {
+                moving.get(&(Str::from(name.as_str()), p.index)).map_or(p.replicas.len(), Vec::len)
+            })
+            .find(|factor| i32::from(replicas) != DEFAULT && *factor != replicas as usize);
+        if let Some(other) = other {
+            kept.push(format!(
                 "{name} keeps its {}; `sordini topic alter {name} --replicas {replicas}` changes \
                  that",
-                count(other.replicas.len() as u64, "replica")
+                count(other as u64, "replica")
             ));
+        }
+        if configs.is_empty() {
+            continue;
         }
         let own = admin::describe_configs(cluster, &name, None)?;
         let own = values(own, |one| one.config_source == SOURCE_TOPIC);
-        configs.retain(|key, value| own.get(key) != Some(&*value));
+        configs.retain(|key, value| !is_same(table::topic(key), own.get(key), value));
         changes.extend((!configs.is_empty()).then_some(Change::ConfigureTopic(name, configs)));
+    }
+    drop(progress);
+    for (name, wanted) in file.internal_topics.iter().filter(|_| !args.internal_topics) {
+        if let Some(found) = counts.get(name).filter(|found| *found != wanted) {
+            kept.push(format!(
+                "{name} has {found} partitions here, and {wanted} in the file; that matters only \
+                 if you copy its segments"
+            ));
+        }
     }
     let internal = [
         (OFFSETS_TOPIC, "offsets.topic.num.partitions"),
@@ -171,10 +227,13 @@ fn plan(cluster: &mut Cluster, file: Definitions, args: &ApplyArgs) -> Result<Ve
     for (name, mut configs) in file.group_configs {
         let own = admin::describe_group_configs(cluster, &name)?;
         let own = values(own, |one| one.config_source == DYNAMIC_GROUP_CONFIG);
-        configs.retain(|key, value| own.get(key) != Some(&*value));
+        configs.retain(|key, value| {
+            let row = group::row(key).map(|row| row.spec());
+            !is_same(row.as_ref(), own.get(key), value)
+        });
         changes.extend((!configs.is_empty()).then_some(Change::ConfigureGroup(name, configs)));
     }
-    let quotas = quota::all(cluster)?;
+    let quotas = if file.quotas.is_empty() { Vec::new() } else { quota::all(cluster)? };
     for mut quota in file.quotas {
         let own = quotas.iter().find(|own| own.entity == quota.entity);
         quota
@@ -188,54 +247,30 @@ fn plan(cluster: &mut Cluster, file: Definitions, args: &ApplyArgs) -> Result<Ve
              or remove them from the file",
         )?;
         own.sort();
-        let new = file.acls.iter().filter(|acl| own.binary_search(acl).is_err());
+        // The round trip spells each as the broker lists it.
+        let wanted = file.acls.iter().map(|acl| crate::acl::Acl::decode(acl.encode()?));
+        let wanted = wanted.collect::<Result<BTreeSet<_>>>()?;
+        let new = wanted.iter().filter(|acl| own.binary_search(acl).is_err());
         let mut new = new.map(crate::acl::Acl::encode).collect::<Result<Vec<_>>>()?;
-        crate::acl::review::check_new(cluster, &new)?;
+        conflicts.extend(crate::acl::review::check_new(cluster, &new).err());
         // If it takes several requests, deny entries go first, and those that can lock us out last.
         new.sort_by_key(|acl| (acl.resource_type == Kind::Cluster as i8, acl.permission_type));
         changes.extend(new.into_iter().map(Change::Acl));
     }
-    Ok(changes)
+    Ok(Plan { changes, conflicts, kept })
 }
 
-/// Has the controller judge the changes of topics, by its own rules.
-fn validate(
-    cluster: &mut Cluster,
-    wait: Duration,
-    changes: &[Change],
-    is_dry_run: bool,
-) -> Result<()> {
-    let (mut progress, mut errors) = (Progress::pieces(changes.len() as u64, "checks"), Vec::new());
-    for (change, done) in changes.iter().zip(1..) {
-        let checked = cluster.with_retries(wait, |cluster| match change {
-            Change::CreateTopic(topic) => {
-                admin::create_assigned_topic(cluster, topic, &BTreeMap::new(), true).map(drop)
-            }
-            Change::ConfigureTopic(name, all) => {
-                ConfigResource::Topic(name).alter(cluster, pairs(all), true)
-            }
-            _ => Ok(()),
-        });
-        if let Err(error) = checked {
-            errors.push(match error_code(&error) {
-                None => return Err(error),
-                // A principal that may only read can still compare.
-                Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) if is_dry_run => {
-                    progress.aside(|| warn(&format!("not validated: {}", story(&error))));
-                    continue;
-                }
-                Some(ErrorCode::INVALID_REPLICATION_FACTOR) => {
-                    error.context("start more brokers, or use --replicas")
-                }
-                Some(_) => error,
-            });
-        }
-        progress.set(done);
-    }
-    combine_errors(errors).context("nothing was changed")
+/// Whether a config has the wanted value, however that is spelt: `0.50` is listed as `0.5`.
+fn is_same(row: Option<&table::Row>, own: Option<&String>, wanted: &str) -> bool {
+    let meaning = |text: &str| match row.map(|row| row.parse(text)) {
+        Some(Ok(value)) => value.to_string(),
+        _ => text.trim().to_owned(),
+    };
+    own.is_some_and(|own| meaning(own) == meaning(wanted))
 }
 
-fn pairs(configs: &Configs) -> impl Iterator<Item = (&str, Option<&str>)> {
+/// Configs as the operations that set them.
+pub fn pairs(configs: &Configs) -> impl Iterator<Item = (&str, Option<&str>)> {
     configs.iter().map(|(key, value)| (key.as_str(), Some(value.as_str())))
 }
 

@@ -1,6 +1,8 @@
 //! `sordini definitions`: what a cluster has besides records and offsets, as a file.
 
 mod apply;
+mod parse;
+mod validate;
 
 use crate::acl::{self, Acl};
 use crate::broker::SOURCE_DEFAULT;
@@ -13,8 +15,7 @@ use crate::quota::{self, Quota};
 use crate::topic::SOURCE_TOPIC;
 use anyhow::Result;
 use clap::Subcommand;
-use serde::de::{Error, MapAccess, Visitor};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sordini_client::admin::commands::announce_export;
 use sordini_client::admin::{self, ConfigResource};
@@ -55,13 +56,15 @@ type Configs = BTreeMap<String, String>;
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 struct Definitions {
-    #[serde(deserialize_with = "distinct")]
+    #[serde(deserialize_with = "parse::distinct")]
     topics: BTreeMap<String, Topic>,
     /// The partition count of each coordinator's topic.
+    #[serde(deserialize_with = "parse::distinct")]
     internal_topics: BTreeMap<String, i32>,
-    #[serde(deserialize_with = "distinct")]
+    #[serde(deserialize_with = "parse::group_configs")]
     group_configs: BTreeMap<String, Configs>,
     acls: Vec<Acl>,
+    #[serde(deserialize_with = "parse::quotas")]
     quotas: Vec<Quota>,
     /// What the source has and the file cannot hold.
     left_out: Vec<String>,
@@ -72,34 +75,8 @@ struct Definitions {
 struct Topic {
     partitions: i32,
     replicas: i16,
-    #[serde(default, deserialize_with = "distinct")]
+    #[serde(default, deserialize_with = "parse::configs")]
     configs: Configs,
-}
-
-/// Refuses a name that comes twice. Otherwise the last entry would silently replace the first.
-fn distinct<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
-    input: D,
-) -> Result<BTreeMap<String, T>, D::Error> {
-    struct Entries<T>(BTreeMap<String, T>);
-
-    impl<'de, T: Deserialize<'de>> Visitor<'de> for Entries<T> {
-        type Value = BTreeMap<String, T>;
-
-        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-            f.write_str("a map")
-        }
-
-        fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self::Value, A::Error> {
-            while let Some((name, value)) = map.next_entry::<String, T>()? {
-                if self.0.insert(name.clone(), value).is_some() {
-                    return Err(A::Error::custom(format!("{name:?} is defined twice")));
-                }
-            }
-            Ok(self.0)
-        }
-    }
-
-    input.deserialize_map(Entries(BTreeMap::new()))
 }
 
 /// Runs a command on definitions.

@@ -162,6 +162,15 @@ pub fn alter_group_configs<'a>(
     alter(cluster, ((RESOURCE_GROUP, group.into()), &format!("the group {group}")), configs, false)
 }
 
+/// Fails if [`alter_group_configs`] would, and changes nothing.
+pub fn validate_group_configs<'a>(
+    cluster: &mut Cluster,
+    group: &str,
+    configs: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+) -> Result<()> {
+    alter(cluster, ((RESOURCE_GROUP, group.into()), &format!("the group {group}")), configs, true)
+}
+
 /// Describes all configs of a group, which need not exist.
 pub fn describe_group_configs(
     cluster: &mut Cluster,
