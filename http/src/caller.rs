@@ -11,6 +11,7 @@ use sordini_broker::audit::Outcome;
 use sordini_broker::users::User;
 pub use sordini_broker::users::{CLUSTER, Kind, Operation};
 use sordini_client::{Cluster, Security, is_disconnected};
+use sordini_wire::message::header::Intent;
 use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -162,10 +163,14 @@ impl Caller {
     /// A Kafka client, from the pool if possible. Blocks.
     pub fn client(&self) -> Result<Client> {
         let (key, origin) = (self.login_key(), self.trace.as_deref().map(Trace::origin));
+        let mut intent = Intent::default();
+        intent.is_of_node = matches!(self.role, Role::Operator);
+        intent.is_probe = self.trace.as_deref().is_some_and(Trace::is_probing);
         while let Some(mut client) = self.clients.take(key) {
             if client.drop_closed() {
                 client.set_response_timeout(RESPONSE_TIMEOUT)?;
                 client.set_origin(origin);
+                client.set_intent(intent);
                 return Ok(client);
             }
         }
@@ -178,6 +183,7 @@ impl Caller {
         };
         cluster.set_response_timeout(RESPONSE_TIMEOUT)?;
         cluster.set_origin(origin);
+        cluster.set_intent(intent);
         Ok(Client { cluster, key, opened: Instant::now(), _permit: permit })
     }
 
