@@ -6,15 +6,12 @@
 
 const assert = require("node:assert/strict");
 const { readFileSync } = require("node:fs");
-const path = require("node:path");
-const { setTimeout: sleep } = require("node:timers/promises");
+const { inspectPage, until } = require("./console_checks.js");
 const { EXACT, HOSTILE, LOGIN, SHOWN, SHOWN_SUBJECT, prepare } = require("./console_data.js");
-const { DEADLINE_MS, launch, open } = require("./page.js");
+const { launch, open } = require("./page.js");
 
 const setup = JSON.parse(process.argv[2]);
 const SUBJECTS = [[SHOWN_SUBJECT], ["payments-value"], ["prices-value"], ["wide-value"]];
-const WIDE = { width: 1280, height: 800 };
-const NARROW = { width: 390, height: 844 };
 let page;
 
 const link = (name) => page.getByRole("link", { name, exact: true }).first();
@@ -23,20 +20,8 @@ const field = (name) => page.getByLabel(name, { exact: true });
 const sees = (text) => page.getByText(text).first().waitFor();
 const visit = (hash, url = setup.console) => page.goto(`${url}#/${hash}`);
 const texts = (selector) => page.locator(selector).allTextContents();
+const inspect = (name) => inspectPage(page, name, setup);
 const values = () => texts(".record dd:nth-of-type(2) pre");
-
-/** Waits until `read` returns what is expected. */
-async function until(read, expected) {
-  for (const end = Date.now() + DEADLINE_MS; ; await sleep(50)) {
-    try {
-      return assert.deepEqual(await read(), expected);
-    } catch (error) {
-      if (Date.now() > end) {
-        throw error;
-      }
-    }
-  }
-}
 
 /** Some columns of a table. */
 function cells(name, ...columns) {
@@ -56,41 +41,6 @@ function configs() {
 async function download(name) {
   const [file] = await Promise.all([page.waitForEvent("download"), click(name)]);
   return readFileSync(await file.path());
-}
-
-/** Runs in the browser: what is wrong with the page as it is shown. */
-function faults() {
-  const { document } = globalThis;
-  const found = [];
-  for (const box of [document.documentElement, ...document.querySelectorAll("dialog")]) {
-    found.push(box.scrollWidth > box.clientWidth && `${box.tagName} scrolls sideways`);
-  }
-  for (const cell of document.querySelectorAll("td.number")) {
-    const range = document.createRange();
-    range.selectNodeContents(cell);
-    const lines = new Set([...range.getClientRects()].map(({ top }) => top));
-    found.push(lines.size > 1 && `${cell.textContent} is broken`);
-  }
-  found.push(document.querySelector("img") && "text has become markup");
-  found.push((document.title + document.body.innerText).includes("\u202e") && "a bidi control");
-  return found.filter(Boolean);
-}
-
-/** Checks the current view on a wide and a narrow screen. */
-async function inspect(name) {
-  const looks = [["narrow", NARROW, "light"], ["dark", WIDE, "dark"], ["light", WIDE, "light"]];
-  for (const [look, size, colorScheme] of looks) {
-    await page.setViewportSize(size);
-    assert.deepEqual(await page.evaluate(faults), [], `${name}, ${look}`);
-    const file = setup.shots && path.join(setup.shots, `${name}-${look}.png`);
-    const isInManual = setup.manual && name === "cluster" && size === WIDE;
-    for (const target of [file, isInManual && path.join(setup.manual, `page-${look}.png`)]) {
-      if (target) {
-        await page.emulateMedia({ colorScheme });
-        await page.screenshot({ path: target, fullPage: target === file && name === "cluster" });
-      }
-    }
-  }
 }
 
 async function cluster({ producer }) {
@@ -295,7 +245,7 @@ async function decoding() {
 
 async function groups() {
   await visit("topics/orders/groups");
-  await until(cells("Groups", 0, 2, 3), [[SHOWN, "1", "≥\u00a00"], ["billing", "0", "18"]]);
+  await until(cells("Groups", 0, 2, 3), [[SHOWN, "1", "unknown"], ["billing", "0", "18"]]);
   await page.locator("header").getByRole("link", { name: "Groups" }).click();
   await page.getByRole("heading", { name: "Groups" }).waitFor();
   await link(SHOWN).waitFor();
@@ -588,6 +538,13 @@ async function guest() {
   }
   await inspect("guest");
   await link("Sign in").click();
+  await field("User name").fill("alice");
+  await field("Password").fill("wröng");
+  await click("Sign in");
+  await sees("The user name or password is wrong");
+  await inspect("sign-in");
+  await field("Password").fill(LOGIN.password);
+  await page.keyboard.press("Enter");
   await until(() => texts("#session bdi"), ["alice"]);
   assert.equal(new URL(page.url()).hash, "#/topics/orders/records");
   await link("Topics").click();
@@ -595,7 +552,10 @@ async function guest() {
   await link("orders").click();
   await link("Records").click();
   await sees("30 records, no more");
-  assert.deepEqual(await texts("button:visible"), ["Show", "Download", "Download as shown"]);
+  assert.deepEqual(await texts("main button:visible"), ["Show", "Download", "Download as shown"]);
+  await click("Sign out");
+  await click("Continue as guest");
+  await sees("Guest · Sign in");
 }
 
 async function main() {
@@ -613,7 +573,7 @@ async function main() {
     for (const step of [withoutOptions, administerTopics, administerAccess, administerSchemas]) {
       await step();
     }
-    page = await open(browser, trouble, { httpCredentials: { ...LOGIN, username: "alice" } });
+    page = await open(browser, trouble);
     await guest();
   } catch (error) {
     console.error(page.url(), trouble, await page.locator("body").innerText());

@@ -11,6 +11,7 @@ mod azure;
 mod backup;
 mod clients;
 mod console;
+mod console_sso;
 mod groups;
 mod identity;
 mod java;
