@@ -6,6 +6,7 @@ use bytes::Bytes;
 use sordini_log::clean::RecentBatches;
 use sordini_log::segment::OPENED_BYTES_MAX;
 use sordini_mutant::mutant;
+use sordini_wire::batch::legacy::{self, LegacyError};
 use sordini_wire::batch::{Batch, BatchError, BatchView};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
@@ -14,13 +15,13 @@ const GAP_MAX: u64 = 1 << 43;
 /// No source can have written so many records.
 const OFFSET_MAX: i64 = 1 << 62;
 
-/// The first batch of a response, unless that was cut off.
-pub(super) fn first(records: &Bytes, bytes_max: usize) -> Result<Option<Batch>, Cause> {
+/// The first batch of a response and the bytes that it takes there, unless it was cut off.
+pub(super) fn first(records: &Bytes, bytes_max: usize) -> Result<Option<(Batch, usize)>, Cause> {
     let view = match BatchView::parse(records) {
         Ok(view) if view.size() > bytes_max => return Err(Cause::Oversized),
         Ok(view) => view,
         Err(BatchError::Empty | BatchError::Partial { .. }) => return Ok(None),
-        Err(BatchError::MagicLegacy(_)) => return Err(Cause::Legacy),
+        Err(BatchError::MagicLegacy(_)) => return converted(records, bytes_max),
         Err(_) => return Err(Cause::Unreadable),
     };
     let attributes = view.attributes();
@@ -31,7 +32,18 @@ pub(super) fn first(records: &Bytes, bytes_max: usize) -> Result<Option<Batch>, 
         && (view.producer_id() >= 0 || !attributes.transactional())
         && view.check_crc().is_ok();
     let batch = Batch::parse(records.slice(..view.size())).ok();
-    batch.filter(|_| is_sound).map(Some).ok_or(Cause::Unreadable)
+    batch.filter(|_| is_sound).map(|batch| Some((batch, view.size()))).ok_or(Cause::Unreadable)
+}
+
+/// The same for messages from before Kafka 0.11.
+fn converted(records: &[u8], bytes_max: usize) -> Result<Option<(Batch, usize)>, Cause> {
+    match legacy::convert(records, bytes_max) {
+        Ok(Some((batch, _))) if batch.base_offset() >= OFFSET_MAX => Err(Cause::Unreadable),
+        Ok(Some((batch, _))) if batch.size() > bytes_max => Err(Cause::Oversized),
+        Ok(found) => Ok(found),
+        Err(LegacyError::TooLarge) => Err(Cause::Oversized),
+        Err(_) => Err(Cause::Unreadable),
+    }
 }
 
 /// What a log that ends at `end` stores of a batch; none if that has no record from there on.
@@ -122,8 +134,52 @@ mod tests {
         assert_ne!(fingerprints(&copy, 12), fingerprints(&batch(&[b"a", b"b", b"d"]), 12));
     }
 
+    fn messages(offsets: &[i64], time: Option<i64>) -> Vec<u8> {
+        offsets.iter().flat_map(|at| legacy::encode(*at, 0, time, Some(b"k"), None)).collect()
+    }
+
+    fn wrapper(offset: i64, attributes: u8, time: Option<i64>, inner: &[u8]) -> Vec<u8> {
+        let mut value = Vec::new();
+        Codec::from_id(attributes & 7).unwrap().compress(inner, None, &mut value);
+        legacy::encode(offset, attributes, time, None, Some(&value))
+    }
+
     #[test]
-    fn a_response_is_read_up_to_a_batch_that_is_cut_off_corrupt_or_too_old() {
+    fn old_messages_keep_their_offsets_and_times() {
+        let relative = messages(&[1, 3], Some(5));
+        for (bytes, time) in [
+            (messages(&[7, 9], None), -1),
+            (messages(&[7, 9], Some(5)), 5),
+            (wrapper(9, 1, None, &messages(&[7, 9], None)), -1),
+            (wrapper(9, 2, Some(6), &relative), 5),
+            (wrapper(9, 3 | 8, Some(6), &relative), 6), // LogAppendTime
+        ] {
+            let followed = [&bytes[..], &batch(&[b"new"]).bytes()[..]].concat();
+            let (found, size) = first(&followed.into(), 1000).unwrap().unwrap();
+            assert_eq!((size, found.next_offset(), found.check_crc()), (bytes.len(), 10, Ok(())));
+            let all = fingerprints(&found, 0).unwrap().into_iter();
+            let all = Vec::from_iter(all.map(|one| (one.offset, one.deleted_at)));
+            assert_eq!(all, [(7, Some(time)), (9, Some(time))]);
+            assert!(first(&Bytes::from(bytes).slice(..20), 1000).unwrap().is_none());
+        }
+    }
+
+    #[test]
+    fn a_malformed_or_huge_wrapper_is_refused() {
+        for (inner, expected) in [
+            (Vec::new(), Cause::Unreadable),
+            (messages(&[1, 1], Some(0)), Cause::Unreadable),
+            (messages(&[0, 10], Some(0)), Cause::Unreadable),
+            (messages(&[0, 1], Some(0))[..50].to_vec(), Cause::Unreadable),
+            (wrapper(0, 1, Some(0), &messages(&[0], Some(0))), Cause::Unreadable),
+            (vec![0; 100_000], Cause::Oversized),
+        ] {
+            assert_eq!(first(&wrapper(9, 1, Some(0), &inner).into(), 1000).err(), Some(expected));
+        }
+    }
+
+    #[test]
+    fn a_response_is_read_up_to_a_batch_that_is_cut_off_or_corrupt() {
         let bytes = batch(&[b"a"]).into_bytes();
         let changed = |at: usize, value: u8| {
             let mut bytes = bytes.to_vec();
@@ -131,7 +187,7 @@ mod tests {
             first(&bytes.into(), usize::MAX).map(|batch| batch.is_some())
         };
         assert_eq!(changed(16, 2), Ok(true));
-        assert_eq!(changed(16, 1), Err(Cause::Legacy));
+        assert_eq!(changed(16, 1), Err(Cause::Unreadable));
         assert_eq!([changed(0, 0xff), changed(30, 0xff)], [Err(Cause::Unreadable); 2]);
         assert!(first(&bytes.slice(..bytes.len() - 1), usize::MAX).unwrap().is_none());
         assert_eq!(first(&bytes, bytes.len() - 1).err(), Some(Cause::Oversized));

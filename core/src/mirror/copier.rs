@@ -7,29 +7,37 @@
 //! `delete.retention.ms` after the last record of its transaction. So if the source still has such
 //! a record, the marker will come. If it has none, each was aborted or superseded, and the copy
 //! aborts them in the gap.
+//!
+//! A copier changes no log. It reads a [`Draft`] of its own, and adds its decisions to that.
 
+mod draft;
+#[cfg(test)]
+pub(super) mod tests;
+
+pub(super) use draft::{Action, Actions, Draft, Logs};
+
+use super::batches;
 use super::comparison::{Agreement, Comparison, Premises, Verdict};
 use super::view::Confirmed;
-use super::{Env, batches};
 use crate::base::mirror::{COPIED_PRODUCER, Cause, Failure};
-use crate::context::Ticket;
 use crate::metadata::TopicId;
 use crate::metadata::mirrors::MirrorTopic;
-use crate::partition::Partition;
 use crate::replicas::reader::{LogReader, Piece};
-use crate::seam::DiskResult;
 use bytes::{Buf, Bytes};
 use sordini_btree::BTreeMap;
 use sordini_log::segment::OPENED_BYTES_MAX;
-use sordini_log::{Epoch, LogId, Mono, Offset, Room};
+use sordini_log::{Epoch, LogId, Mono, Room};
 use sordini_mutant::mutant;
 use sordini_wire::batch::{Batch, BatchView};
+use sordini_wire::primitive::{Str, Uuid};
 use std::collections::VecDeque;
 
 const MARKS_MAX: usize = 32;
 const PRODUCERS_MAX: usize = 8;
 const UNCONFIRMED: &str = "its leader at the source may be out of date, since the other brokers \
                            do not respond; check that this cluster can reach them";
+const UNCOMPARED: &str = "is not compared with its source, since its last records here are \
+                          offloaded or unreadable. If the source has lost records, copy it afresh";
 
 /// How far the comparison is.
 #[derive(Clone, Debug)]
@@ -37,12 +45,7 @@ enum Check {
     Due,
     /// The copy's records are to be read.
     Queued(Box<Comparison>),
-    /// `asked` is the number of the disk's operation.
-    Reading {
-        reader: LogReader,
-        comparison: Box<Comparison>,
-        asked: Option<u64>,
-    },
+    Reading(Box<Comparison>),
     /// A high watermark below the copy's end may only lag. `probes` fetches at that end, which is
     /// out of range if the log is shorter too.
     Comparing {
@@ -56,8 +59,21 @@ enum Check {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Route {
     pub address: String,
-    pub topic: [u8; 16],
+    pub name: Str,
+    /// Zero if the source has no topic IDs, and -1 if it has no leader epochs.
+    pub topic: Uuid,
     pub epoch: i32,
+}
+
+/// What follows after a copier was offered a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Taken {
+    /// The next batch, once the decisions are carried out.
+    More,
+    /// The rest of the response is of no use.
+    Done,
+    /// The same batch, once the journal has room.
+    Blocked,
 }
 
 /// See the module.
@@ -73,20 +89,25 @@ pub(super) struct Copier {
     /// Without this, the route's broker may be a deposed leader, whose log end proves nothing.
     pub confirmed: Option<Confirmed>,
     check: Check,
+    /// While it reads its last records: how far, and the number of the disk's operation.
+    pub reader: Option<(LogReader, Option<u64>)>,
     /// For open transactions: the time of the last fetch that has shown one of their records.
     sighted: BTreeMap<i64, Mono>,
     /// The source's log start offset and high watermark.
-    pub source: Option<(u64, u64)>,
+    source_start: u64,
+    pub source_end: Option<u64>,
     /// The last time at which the source had nothing that the copy lacks now.
     pub synced: Option<Mono>,
     /// Earlier high watermarks that it has not reached, with their times.
     marks: VecDeque<(u64, Mono)>,
     /// It is not fetched before this is committed, which bounds its memory.
-    pub gate: Offset,
+    pub gate: u64,
     /// Whether it holds nothing but gaps.
     is_blank: bool,
     /// Whether it has continued without a comparison. A later one does not cover those records.
     pub is_uncompared: bool,
+    /// Whether it has warned of records that the source deleted during the first copy.
+    has_warned: bool,
     suspicion: Option<(Cause, Mono)>,
     pub failure: Option<Failure>,
     pub retry_at: Mono,
@@ -96,31 +117,38 @@ pub(super) struct Copier {
 }
 
 impl Copier {
-    pub fn new(partition: &Partition, entry: &MirrorTopic) -> Copier {
-        // Of the copied producers, only transactional ones have state. Higher IDs are newer.
-        let known = partition.producers.list().map(|seen| seen.id);
-        let copied: Vec<i64> = known.filter(|id| *id >= COPIED_PRODUCER).collect();
+    /// `producers` are the log's transactional ones, the oldest first.
+    pub fn new(
+        log: LogId,
+        (topic, index): (TopicId, i32),
+        epoch: Epoch,
+        is_blank: bool,
+        producers: Vec<i64>,
+    ) -> Copier {
         Copier {
-            log: partition.log,
-            topic: partition.topic,
-            index: partition.index,
-            epoch: partition.epoch(),
-            revision: entry.revision,
+            log,
+            topic,
+            index,
+            epoch,
+            revision: 0,
             route: None,
             confirmed: None,
             check: Check::Due,
             sighted: BTreeMap::new(),
-            source: None,
+            source_start: 0,
+            source_end: None,
+            reader: None,
             synced: None,
             marks: VecDeque::new(),
-            gate: Offset(0),
-            is_blank: partition.end() == partition.log_start(),
+            gate: 0,
+            is_blank,
             is_uncompared: false,
+            has_warned: false,
             suspicion: None,
             failure: None,
             retry_at: Mono::default(),
             problem: String::new(),
-            producers: copied.into_iter().rev().take(PRODUCERS_MAX).collect(),
+            producers: producers.into_iter().rev().take(PRODUCERS_MAX).collect(),
         }
     }
 
@@ -134,19 +162,22 @@ impl Copier {
         }
     }
 
-    /// Its partition, while this node leads it in the same epoch.
-    pub fn partition<'e>(&self, env: &'e Env<'_, '_>) -> Option<&'e Partition> {
-        env.replicas.partitions.get(&self.log).filter(|p| p.leads() == Some(self.epoch))
+    /// Its log, while this node leads it in the same epoch.
+    pub fn draft<'a>(&self, logs: &'a dyn Logs) -> Option<Draft<'a>> {
+        logs.draft(self.log, self.epoch)
     }
 
-    /// Its topic's entry, while it may append.
-    pub fn entry<'e>(&self, env: &'e Env<'_, '_>) -> Option<&'e MirrorTopic> {
-        let entry = env.replicas.metadata.mirrors().topics.get(&self.topic)?;
-        let is_active = entry.phase.is_fetched()
-            && self.failure.is_none()
-            && self.partition(env).is_some()
-            && !env.replicas.transfers.has(self.log);
-        is_active.then_some(entry)
+    /// Whether it may change its log.
+    pub fn is_active(&self, log: &Draft<'_>) -> bool {
+        log.entry.phase.is_fetched() && self.failure.is_none() && !log.is_transferring
+    }
+
+    pub fn is_reading(&self) -> bool {
+        matches!(self.check, Check::Reading(_))
+    }
+
+    pub fn restart_comparison(&mut self) {
+        self.check = Check::Due;
     }
 
     pub fn is_verified(&self) -> bool {
@@ -155,14 +186,12 @@ impl Copier {
 
     /// Whether its own last records must be read.
     pub fn is_unread(&self) -> bool {
-        matches!(self.check, Check::Due | Check::Queued(_) | Check::Reading { .. })
+        matches!(self.check, Check::Due | Check::Queued(_) | Check::Reading(_))
     }
 
     fn running_comparison(&self) -> Option<&Comparison> {
         match &self.check {
-            Check::Reading { comparison, .. } | Check::Comparing { comparison, .. } => {
-                Some(comparison)
-            }
+            Check::Reading(comparison) | Check::Comparing { comparison, .. } => Some(comparison),
             _ => None,
         }
     }
@@ -196,160 +225,117 @@ impl Copier {
     }
 
     /// The offset to fetch.
-    pub fn position(&self, partition: &Partition) -> Option<u64> {
+    pub fn position(&self, log: &Draft<'_>) -> Option<u64> {
         match &self.check {
             Check::Comparing { comparison, probes: false } => Some(comparison.position()),
-            Check::Comparing { .. } | Check::Passed(_) => Some(partition.end().0),
-            Check::Due | Check::Queued(_) | Check::Reading { .. } => None,
+            Check::Comparing { .. } | Check::Passed(_) => Some(log.end),
+            Check::Due | Check::Queued(_) | Check::Reading(_) => None,
         }
     }
 
-    fn queue_comparison(&mut self, env: &Env<'_, '_>, covers_open: bool) {
-        let partition = env.replicas.partition(self.log);
-        let first = |id| Some((id, partition.transactions.first_of(id)?.0));
+    fn queue_comparison(&mut self, log: &Draft<'_>, covers_open: bool) {
         // Half of the retention allows for the producers' clocks.
-        let young_ms = (partition.config.delete_retention_ms / 2) as i64;
+        let (wall, young_ms) = (log.now.wall.0, (log.delete_retention_ms / 2) as i64);
         self.sighted.clear();
         self.check = Check::Queued(Box::new(Comparison::new(Premises {
-            log: mutant!(W01, partition.start().0, partition.end().0)..partition.end().0,
-            open: partition.transactions.open().filter_map(first).collect(),
+            log: mutant!(W01, log.local_start, log.end)..log.end,
+            open: log.open.iter().copied().collect(),
             covers_open,
-            unexpired: env.wall().saturating_sub(young_ms)..env.wall(),
-            is_overdue: self.is_overdue(env),
-            accepts_stale_keys: self.entry(env).is_some_and(|entry| entry.may_skip),
+            unexpired: wall.saturating_sub(young_ms)..wall,
+            is_overdue: self.is_overdue(log),
+            accepts_stale_keys: log.entry.may_skip,
         })));
     }
 
-    /// Reads its last records, as far as the disk allows.
-    pub fn read_tail(&mut self, env: &mut Env<'_, '_>) {
-        if self.partition(env).is_none() {
-            return;
-        }
+    /// The offset from which its own records are needed, if a comparison or a pass of one begins.
+    pub fn begin_reading(&mut self, log: &Draft<'_>) -> Option<u64> {
         if let Check::Due = self.check {
-            self.queue_comparison(env, false);
+            self.queue_comparison(log, false);
         }
-        if let Check::Queued(comparison) = &self.check {
-            let mut reader = LogReader::new(env.replicas.storage(), self.log);
-            reader.skip_to(Offset(comparison.position()));
-            self.check = Check::Reading { reader, comparison: comparison.clone(), asked: None };
-        }
-        while let Check::Reading { reader, asked: None, .. } = &mut self.check
-            && env.is_due(self.retry_at)
-        {
-            let number = env.port.number();
-            let ticket = Ticket::Mirror(self.log, number);
-            let piece = env.replicas.cold_reads().read_next(env.turn, reader, ticket);
-            self.on_piece(env, number, piece);
-        }
+        let Check::Queued(comparison) = &self.check else { return None };
+        let from = comparison.position();
+        self.check = Check::Reading(comparison.clone());
+        Some(from)
     }
 
-    pub fn on_read(&mut self, env: &mut Env<'_, '_>, number: u64, result: DiskResult) {
-        if let Check::Reading { reader, asked, .. } = &mut self.check
-            && *asked == Some(number)
-        {
-            let ticket = Ticket::Mirror(self.log, number);
-            let piece = env.replicas.cold_reads().on_read(env.turn, reader, ticket, result);
-            self.on_piece(env, number, piece);
-        }
-    }
-
-    fn on_piece(&mut self, env: &mut Env<'_, '_>, number: u64, piece: Piece) {
-        let Some(partition) = self.partition(env) else {
-            self.check = Check::Due;
-            return;
-        };
-        let Check::Reading { comparison, asked, .. } = &mut self.check else { return };
-        *asked = matches!(piece, Piece::Asked).then_some(number);
+    /// Takes the next of those records. `outcomes` says whether each batch is aborted, if known.
+    pub fn on_piece(
+        &mut self,
+        log: &mut Draft<'_>,
+        piece: Piece,
+        outcomes: impl FnOnce(&[Batch]) -> Vec<Option<bool>>,
+    ) {
+        let Check::Reading(comparison) = &mut self.check else { return };
+        let now = log.now.mono;
         match piece {
             Piece::Batches(batches) => {
-                let from = Offset(batches.first().map_or(0, |batch| batch.base_offset() as u64));
-                let until = Offset(batches.last().map_or(0, |batch| batch.next_offset() as u64));
-                let list = &partition.transactions.aborted;
-                let aborted: Vec<_> = list.between(from, until).collect();
-                let is_known = list.missing(from, until).is_none();
-                for batch in &batches {
-                    let (id, base) = (batch.producer_id(), Offset(batch.base_offset() as u64));
-                    let mut own = aborted.iter().filter(|one| one.producer_id == id);
-                    let is_aborted = match batch.attributes().transactional() {
-                        true => is_known.then(|| own.any(|t| (t.first..t.marker).contains(&base))),
-                        false => Some(false),
-                    };
+                for (batch, is_aborted) in batches.iter().zip(outcomes(&batches)) {
                     comparison.read(batch, is_aborted);
                 }
             }
-            Piece::Again => self.retry_at = env.after_interval(50),
+            Piece::Again => self.retry_at = now.after_ms(log.timing.poll_ms),
             // Another replica has them.
-            Piece::Lost { .. } if !partition.is_sole_voter() => {
-                (self.check, self.retry_at) = (Check::Due, env.after_interval(10));
+            Piece::Lost { .. } if !log.is_sole_voter => {
+                (self.check, self.retry_at) = (Check::Due, now.after_ms(log.timing.retry_ms));
             }
             Piece::Lost { to, .. } => comparison.skip_unreadable(to.0),
             Piece::Asked => {}
             Piece::End => {
-                comparison.start_at(partition.start().0);
+                comparison.start_at(log.local_start);
                 self.check = match comparison.if_disjoint() {
                     Some(agreement) => Check::Passed(agreement),
                     None => Check::Comparing { comparison: comparison.clone(), probes: false },
                 };
                 if self.is_verified()
-                    && partition.log_start() < partition.end()
-                    && let Some(mirror) = self.entry(env).map(|entry| entry.mirror.clone())
+                    && log.log_start < log.end
+                    && self.is_active(log)
                     && !std::mem::replace(&mut self.is_uncompared, true)
                 {
-                    let what = format!(
-                        "{}-{} is not compared with its source, since its last records here are \
-                         offloaded or unreadable. If the source has lost records, copy it afresh",
-                        partition.name, self.index
-                    );
-                    env.warn(&mirror, what);
+                    log.decide(Action::Warn(UNCOMPARED.into()));
                 }
             }
         }
     }
 
-    /// Compares and appends the batches at the front of `records`, which were asked for at `sent`.
-    /// False if it waits for the journal, and the rest is still to be taken.
-    pub fn take(&mut self, env: &mut Env<'_, '_>, sent: Mono, records: &mut Bytes) -> bool {
-        let bytes_max = env.local.limits.request_bytes_max as usize;
-        while self.entry(env).is_some()
-            && !matches!(self.check, Check::Comparing { probes: true, .. })
-        {
-            let partition = env.replicas.partition(self.log);
-            let Some(position) = self.position(partition) else { break };
-            match env.replicas.storage().room() {
-                Room::Full => return false,
-                Room::ReadOnly => break,
-                _ => {}
+    /// Compares or appends the batch at the front of `records`, which were asked for at `sent`.
+    pub fn take(
+        &mut self,
+        log: &mut Draft<'_>,
+        sent: Mono,
+        records: &mut Bytes,
+        has_room_for: impl FnOnce(usize) -> bool,
+    ) -> Taken {
+        let probes = matches!(self.check, Check::Comparing { probes: true, .. });
+        let position = self.position(log).filter(|_| self.is_active(log) && !probes);
+        let position = match (position, log.room) {
+            (None, _) | (_, Room::ReadOnly) => return Taken::Done,
+            (_, Room::Full) => return Taken::Blocked,
+            (Some(position), Room::Free) => position,
+        };
+        let taken = match batches::first(records, log.batch_bytes_max) {
+            Ok(None) => return Taken::Done,
+            Ok(Some((batch, size))) => {
+                if !has_room_for(batch.size()) {
+                    self.delay(log, "the disk has no room for its next batch".into());
+                    return Taken::Done;
+                }
+                records.advance(size);
+                match self.compare(&batch) {
+                    // The comparison has read ahead, past batches that are not copied yet.
+                    Ok(true) if position > log.end => return Taken::Done,
+                    Ok(true) => self.append(log, sent, batch, BatchView::parse(records).is_ok()),
+                    other => other.map(drop),
+                }
             }
-            let taken = match batches::first(records, bytes_max) {
-                Ok(None) => break,
-                Ok(Some(batch)) if !env.replicas.has_room_for_copy(env.turn.now, batch.size()) => {
-                    self.delay(env, "the disk has no room for its next batch".into());
-                    break;
-                }
-                Ok(Some(batch)) => {
-                    records.advance(batch.size());
-                    match self.compare(&batch) {
-                        // The comparison has read ahead, past batches that are not copied yet.
-                        Ok(true) if position > partition.end().0 => break,
-                        Ok(true) => {
-                            self.append(env, sent, batch, BatchView::parse(records).is_ok())
-                        }
-                        other => other.map(drop),
-                    }
-                }
-                Err(cause) => Err((cause, position)),
-            };
-            match taken {
-                Ok(()) => {}
-                // The network may have damaged it.
-                Err((cause @ Cause::Unreadable, at)) => {
-                    self.suspect(env, cause, at);
-                    break;
-                }
-                Err((cause, at)) => self.fail(env, cause, at),
-            }
+            Err(cause) => Err((cause, position)),
+        };
+        match taken {
+            Ok(()) => return Taken::More,
+            // The network may have damaged it.
+            Err((cause @ Cause::Unreadable, at)) => self.suspect(log, cause, at),
+            Err((cause, at)) => self.fail(log, cause, at),
         }
-        true
+        Taken::Done
     }
 
     /// Whether the logs are known to agree, after this batch of the source.
@@ -368,12 +354,12 @@ impl Copier {
     /// `has_more` says that the response has another batch.
     fn append(
         &mut self,
-        env: &mut Env<'_, '_>,
+        log: &mut Draft<'_>,
         sent: Mono,
         batch: Batch,
         has_more: bool,
     ) -> Result<(), (Cause, u64)> {
-        let (end, next) = (env.replicas.partition(self.log).end().0, batch.next_offset() as u64);
+        let (end, next) = (log.end, batch.next_offset() as u64);
         if next <= end {
             return Ok(());
         }
@@ -381,26 +367,26 @@ impl Copier {
         let batch = batches::adapt(batch, end, epoch).map_err(here)?;
         let base = batch.as_ref().map_or(next, |batch| batch.base_offset() as u64);
         let is_compacted = base > end || batch.as_ref().is_some_and(|b| b.header().is_sparse());
-        if is_compacted && self.may_lack_tombstones(env) {
+        if is_compacted && self.may_lack_tombstones(log) {
             return Err(here(Cause::Tombstones));
         }
         self.suspicion = None;
         if let Some(mut batch) = batch {
-            if !self.pass_gap(env, sent, base).map_err(here)? {
+            if !self.pass_gap(log, sent, base).map_err(here)? {
                 return Ok(());
             }
             self.note_producer(sent, &batch);
             // Sordini's cleaner extends a batch over the gap that follows it.
-            if batch.header().is_sparse() && self.may_lack_markers(env, sent) {
+            if batch.header().is_sparse() && self.may_lack_markers(log, sent) {
                 let records_end = batch.records_end(OPENED_BYTES_MAX);
                 batch = batch.reaching(records_end.clamp(base as i64 + 1, next as i64));
             }
             self.is_blank = false;
-            env.replicas.append_mirrored(env.local, env.turn.now, self.log, batch);
+            log.decide(Action::Append(batch));
         }
         // Adjacent gaps are joined, so that they have room for the markers.
-        if is_compacted && !(has_more && self.may_lack_markers(env, sent)) {
-            self.pass_gap(env, sent, next).map_err(here)?;
+        if is_compacted && !(has_more && self.may_lack_markers(log, sent)) {
+            self.pass_gap(log, sent, next).map_err(here)?;
         }
         Ok(())
     }
@@ -422,12 +408,12 @@ impl Copier {
 
     /// Fills the log up to `to`. False if the source must first be searched for the records of the
     /// open transactions.
-    fn pass_gap(&mut self, env: &mut Env<'_, '_>, sent: Mono, to: u64) -> Result<bool, Cause> {
-        let mut end = env.replicas.partition(self.log).end().0;
-        if end < to && self.may_lack_markers(env, sent) {
+    fn pass_gap(&mut self, log: &mut Draft<'_>, sent: Mono, to: u64) -> Result<bool, Cause> {
+        let mut end = log.end;
+        if end < to && self.may_lack_markers(log, sent) {
             let Check::Passed(agreement) = &self.check else { return Ok(false) };
             let Some(vanished) = agreement.vanished(end).transpose()? else {
-                self.queue_comparison(env, true);
+                self.queue_comparison(log, true);
                 return Ok(false);
             };
             end += vanished.len() as u64;
@@ -435,55 +421,53 @@ impl Copier {
                 return Err(Cause::Tombstones);
             }
             for id in vanished {
-                env.replicas.abort_copied(env.local, env.turn.now, self.log, *id);
+                log.decide(Action::Abort(*id));
             }
-            let open = env.replicas.partition(self.log).transactions.open();
-            self.sighted = open.map(|id| (id, sent)).collect();
+            self.sighted = log.open.iter().map(|(id, _)| (*id, sent)).collect();
         }
         for batch in batches::gap(end, to, self.epoch.wire())? {
-            env.replicas.append_mirrored(env.local, env.turn.now, self.log, batch);
+            log.decide(Action::Append(batch));
         }
         Ok(true)
     }
 
     /// Whether a gap in the response to a fetch of this time may hide a marker that the copy needs.
-    fn may_lack_markers(&self, env: &Env<'_, '_>, sent: Mono) -> bool {
-        let partition = env.replicas.partition(self.log);
-        let is_recent = |at: &Mono| {
-            *at == sent || env.now().ms_since(*at) < partition.config.delete_retention_ms
-        };
-        partition.transactions.open().any(|id| !self.sighted.get(&id).is_some_and(is_recent))
-            && mutant!(W11, self.is_overdue(env), false)
+    fn may_lack_markers(&self, log: &Draft<'_>, sent: Mono) -> bool {
+        let is_recent =
+            |at: &Mono| *at == sent || log.now.mono.ms_since(*at) < log.delete_retention_ms;
+        log.open.iter().any(|(id, _)| !self.sighted.get(id).is_some_and(is_recent))
+            && mutant!(W11, self.is_overdue(log), false)
     }
 
     /// Whether what is not copied yet may be older than `delete.retention.ms`.
-    fn is_overdue(&self, env: &Env<'_, '_>) -> bool {
-        let entry = self.entry(env).filter(|entry| entry.has_caught_up);
-        let stored_ms = entry.map(|entry| env.wall().abs_diff(entry.synced_ms));
-        let lag_ms = self.synced.map(|at| env.now().ms_since(at)).or(stored_ms);
-        lag_ms.is_none_or(|ms| ms >= env.replicas.partition(self.log).config.delete_retention_ms)
+    fn is_overdue(&self, log: &Draft<'_>) -> bool {
+        let stored_ms =
+            log.entry.has_caught_up.then(|| log.now.wall.0.abs_diff(log.entry.synced_ms));
+        let lag_ms = self.synced.map(|at| log.now.mono.ms_since(at)).or(stored_ms);
+        lag_ms.is_none_or(|ms| ms >= log.delete_retention_ms)
     }
 
     /// Whether the source may have dropped a tombstone whose key the copy has.
-    fn may_lack_tombstones(&self, env: &Env<'_, '_>) -> bool {
-        let Some(entry) = self.entry(env) else { return false };
-        let config = &env.replicas.partition(self.log).config;
-        let stored_ms = env.wall().saturating_sub(entry.synced_ms).max(0) as u64;
+    fn may_lack_tombstones(&self, log: &Draft<'_>) -> bool {
+        let stored_ms = log.now.wall.0.saturating_sub(log.entry.synced_ms).max(0) as u64;
         let (lag_ms, least_ms) = match self.synced {
-            Some(synced) => (env.now().ms_since(synced), 0),
-            None if entry.has_caught_up => (stored_ms, 0),
+            Some(synced) => (log.now.mono.ms_since(synced), 0),
+            None if log.entry.has_caught_up => (stored_ms, 0),
             // Otherwise a topic with a very short retention could never be copied.
-            None => (stored_ms, 12 * env.interval_ms(1)),
+            None => (stored_ms, log.timing.first_copy_ms),
         };
-        let is_accepted = entry.may_skip || self.is_blank;
-        config.cleanup_compact && !is_accepted && lag_ms >= config.delete_retention_ms.max(least_ms)
+        let is_accepted = log.entry.may_skip || self.is_blank;
+        log.is_compacted && !is_accepted && lag_ms >= log.delete_retention_ms.max(least_ms)
     }
 
-    /// A request of this time has ended without an error, and its records are taken.
-    pub fn on_fetched(&mut self, env: &mut Env<'_, '_>, sent: Mono, source: (u64, u64)) {
-        let Some(end) = self.partition(env).map(|partition| partition.end().0) else { return };
-        let high_watermark = source.1;
-        if self.retry_at <= env.now() {
+    /// A request of this time has ended without an error, and its records are taken. `source` has
+    /// the log start offset and the high watermark.
+    pub fn on_fetched(&mut self, log: &mut Draft<'_>, sent: Mono, source: (u64, u64)) {
+        let (end, (start, high_watermark)) = (log.end, source);
+        if self.is_verified() {
+            self.source_start = start;
+        }
+        if self.retry_at <= log.now.mono {
             self.problem.clear();
         }
         match &mut self.check {
@@ -493,9 +477,9 @@ impl Copier {
                     return;
                 }
                 let (at, is_only_here) = comparison.unexplained();
-                let is_stale = is_only_here && self.is_overdue(env);
+                let is_stale = is_only_here && self.is_overdue(log);
                 let cause = if is_stale { Cause::Tombstones } else { Cause::Diverged };
-                return self.suspect(env, cause, at);
+                return self.suspect(log, cause, at);
             }
             Check::Comparing { comparison, probes }
                 if *probes || high_watermark <= comparison.position() =>
@@ -504,10 +488,10 @@ impl Copier {
                 self.problem = format!("the source's high watermark is below offset {end}");
                 return;
             }
-            Check::Passed(_) if self.retry_at <= env.now() => {}
+            Check::Passed(_) if self.retry_at <= log.now.mono => {}
             _ => return,
         }
-        self.source = Some(source);
+        self.source_end = Some(high_watermark);
         self.suspicion.take_if(|(cause, _)| *cause != Cause::Unreadable);
         if self.confirmed.is_none() {
             self.problem = UNCONFIRMED.into();
@@ -524,21 +508,21 @@ impl Copier {
     }
 
     /// A fetch at `asked` was out of range, and the source's log starts at `start`.
-    pub fn on_out_of_range(&mut self, env: &mut Env<'_, '_>, asked: u64, start: u64) {
-        let (Some(entry), Some(partition)) = (self.entry(env), self.partition(env)) else { return };
-        if self.position(partition) != Some(asked) {
+    pub fn on_out_of_range(&mut self, log: &mut Draft<'_>, asked: u64, start: u64) {
+        if !self.is_active(log) || self.position(log) != Some(asked) {
             return;
         }
-        let end = partition.end().0;
-        // Streams deletes what it has consumed of its repartition topics.
-        let may_skip = entry.may_skip
-            || self.is_blank && !entry.has_caught_up
-            || partition.name.ends_with("-repartition");
-        let has_room = end + partition.transactions.open().count() as u64 <= start;
+        let end = log.end;
+        // A first copy that began a moment later would lack the same records. Streams deletes what
+        // it has consumed of its repartition topics.
+        let may_skip = log.entry.may_skip
+            || !log.entry.has_caught_up && mutant!(Y14, true, self.is_blank)
+            || log.name.ends_with("-repartition");
+        let has_room = end + log.open.len() as u64 <= start;
         match &mut self.check {
             _ if start <= asked => {
                 self.distrust();
-                self.suspect(env, Cause::Truncated, end);
+                self.suspect(log, Cause::Truncated, end);
             }
             Check::Comparing { comparison, .. } => {
                 comparison.start_at(start);
@@ -546,59 +530,81 @@ impl Copier {
                     self.check = Check::Passed(agreement);
                 }
             }
-            _ if may_skip && has_room => self.skip_to(env, start),
-            _ => self.fail(env, Cause::Overtaken, start),
+            _ if may_skip && has_room => self.skip_to(log, start),
+            _ => self.fail(log, Cause::Overtaken, start),
         }
     }
 
     /// The markers of the transactions that are open here may be among the deleted records.
-    fn skip_to(&mut self, env: &mut Env<'_, '_>, start: u64) {
-        if env.replicas.storage().room() != Room::Free {
+    fn skip_to(&mut self, log: &mut Draft<'_>, start: u64) {
+        if log.room != Room::Free {
             return;
         }
-        env.replicas.abort_mirrored(env.local, env.turn.now, self.log);
-        let end = env.replicas.partition(self.log).end().0;
-        let Ok(gap) = batches::gap(end, start, self.epoch.wire()) else {
-            return self.fail(env, Cause::Unreadable, start);
-        };
-        for batch in gap {
-            env.replicas.append_mirrored(env.local, env.turn.now, self.log, batch);
+        let is_notable = !self.is_blank && !log.entry.has_caught_up;
+        if is_notable && !std::mem::replace(&mut self.has_warned, true) {
+            log.decide(Action::Warn(format!(
+                "now starts at offset {start}, since the source has deleted earlier records during \
+                 the first copy. If it does not catch up, raise the throttle"
+            )));
         }
-        (self.source, self.is_blank) = (Some((start, start)), true);
+        for (id, _) in log.open.clone().into_iter().filter(|(id, _)| id & COPIED_PRODUCER != 0) {
+            log.decide(Action::Abort(id));
+        }
+        let Ok(gap) = batches::gap(log.end, start, self.epoch.wire()) else {
+            return self.fail(log, Cause::Unreadable, start);
+        };
+        gap.into_iter().for_each(|batch| log.decide(Action::Append(batch)));
+        (self.source_start, self.source_end, self.is_blank) = (start, Some(start), true);
+    }
+
+    /// The source's log starts here, while nothing is fetched. A copy that may be about to fail
+    /// keeps its records, unless the disk needs their space.
+    pub fn on_start(&mut self, log: &Draft<'_>, start: u64, is_full: bool) {
+        if is_full || self.is_verified() && start <= log.end {
+            self.source_start = start;
+        }
     }
 
     /// Moves the log start up to the source's, as far as that is committed here.
-    pub fn follow_start(&self, env: &mut Env<'_, '_>) {
-        let partition = self.partition(env).filter(|_| self.entry(env).is_some());
-        let (Some(partition), Some((start, _))) = (partition, self.source) else { return };
-        let start = Offset(start).min(partition.high_watermark());
-        if start > partition.log_start() && (!partition.is_tiered() || partition.has_claimed()) {
-            env.replicas.raise_log_start(self.log, start);
+    pub fn follow_start(&self, log: &mut Draft<'_>) {
+        let start = self.source_start.min(log.high_watermark);
+        if self.is_active(log) && start > log.log_start {
+            log.decide(Action::RaiseStart(start));
         }
     }
 
+    /// The source has refused to serve the partition.
+    pub fn on_error(&mut self, log: &Draft<'_>, problem: String) {
+        // Without IDs or epochs, a new topic or an interim leader leaves no other trace.
+        if self.route.as_ref().is_some_and(|route| route.topic.is_zero() || route.epoch < 0) {
+            self.distrust();
+        }
+        self.delay(log, problem);
+    }
+
     /// It is fetched again after a pause.
-    pub fn delay(&mut self, env: &mut Env<'_, '_>, problem: String) {
-        (self.problem, self.retry_at) = (problem, env.after_interval(20));
+    fn delay(&mut self, log: &Draft<'_>, problem: String) {
+        self.problem = problem;
+        self.retry_at = log.now.mono.after_ms(log.timing.partition_retry_ms);
     }
 
     /// Fails if the cause lasts. A broker of the source may only be out of date.
-    pub fn suspect(&mut self, env: &mut Env<'_, '_>, cause: Cause, at: u64) {
+    pub fn suspect(&mut self, log: &mut Draft<'_>, cause: Cause, at: u64) {
         // A deposed leader's log is shorter than the copy too.
         let is_sure = |since| {
             cause != Cause::Truncated || self.confirmed.is_some_and(|leader| leader.is_since(since))
         };
         match self.suspicion.filter(|(earlier, _)| *earlier == cause) {
             Some((_, since))
-                if env.now().ms_since(since) >= env.interval_ms(2) && is_sure(since) =>
+                if log.now.mono.ms_since(since) >= log.timing.suspicion_ms && is_sure(since) =>
             {
-                return self.fail(env, cause, at);
+                return self.fail(log, cause, at);
             }
             Some(_) => {}
-            None => self.suspicion = Some((cause, env.now())),
+            None => self.suspicion = Some((cause, log.now.mono)),
         }
         let state = if cause == Cause::Tombstones { "missing tombstones" } else { cause.name() };
-        self.delay(env, format!("the source's partition seems to be {state}"));
+        self.delay(log, format!("the source's partition seems to be {state}"));
     }
 
     /// The source has the topic again.
@@ -607,12 +613,12 @@ impl Copier {
         self.failure.take_if(|failure| !failure.cause.is_lasting());
     }
 
-    fn fail(&mut self, env: &mut Env<'_, '_>, cause: Cause, at: u64) {
-        let (Some(partition), Some(entry)) = (self.partition(env), self.entry(env)) else { return };
-        let failure = Failure { partition: self.index, cause, end: partition.end().0, at };
-        let what = format!("{}-{} has failed: {failure}", partition.name, self.index);
-        let mirror = entry.mirror.clone();
-        env.warn(&mirror, what);
+    fn fail(&mut self, log: &mut Draft<'_>, cause: Cause, at: u64) {
+        if !self.is_active(log) {
+            return;
+        }
+        let failure = Failure { partition: self.index, cause, end: log.end, at };
+        log.decide(Action::Warn(format!("has failed: {failure}")));
         (self.failure, self.problem) = (Some(failure), String::new());
         self.distrust();
     }

@@ -3,7 +3,6 @@
 //! A Kafka broker that has lost its controller keeps serving its last metadata, and the partitions
 //! that it led. So one broker's response is checked against those of some others, the *witnesses*.
 
-use super::Env;
 use super::port::{Lane, Line, Port, Source};
 use super::view::View;
 use sordini_btree::BTreeMap;
@@ -66,7 +65,7 @@ impl Locator {
     /// Asks about these topics, or about all.
     pub fn ask(
         &mut self,
-        env: &mut Env<'_, '_>,
+        port: &mut Port,
         source: &Source,
         lane: Lane,
         topics: Option<Vec<String>>,
@@ -79,17 +78,17 @@ impl Locator {
             ..Default::default()
         };
         let address = self.address(source);
-        self.line.send(env, source, lane, &address, &request);
+        self.line.send(port, source, lane, &address, &request);
         let (views, witnesses, awaited, until) = Default::default();
         self.inquiry = Some(Inquiry { lane, request, views, witnesses, awaited, until });
     }
 
     /// The view, if it is one of the mirror's source cluster.
-    pub fn poll(&mut self, env: &mut Env<'_, '_>, source: &Source) -> Option<Result<View, String>> {
+    pub fn poll(&mut self, port: &mut Port, source: &Source) -> Option<Result<View, String>> {
         if !self.line.is_idle() {
-            let view = self.line.poll_one(env)?.map(View::of);
-            match view.and_then(|view| checked(env, source, &self.address(source), view)) {
-                Ok(view) => self.ask_witnesses(env, source, view),
+            let view = self.line.poll_one(port)?.map(View::of);
+            match view.and_then(|view| checked(port, source, &self.address(source), view)) {
+                Ok(view) => self.ask_witnesses(port, source, view),
                 Err(why) => {
                     self.inquiry = None;
                     self.distrust();
@@ -100,12 +99,12 @@ impl Locator {
         let Inquiry { views, awaited, until, .. } = self.inquiry.as_mut()?;
         awaited.retain(|address| {
             let line = self.calls.get_mut(address).expect("a witness was asked");
-            let Some(reply) = line.poll_one(env) else { return true };
+            let Some(reply) = line.poll_one(port) else { return true };
             let view = reply.map(View::of).ok().filter(|v| v.cluster_id == views[0].1.cluster_id);
             views.extend(view.map(|view| (address.clone(), view)));
             false
         });
-        if !awaited.is_empty() && !env.is_due(*until) {
+        if !awaited.is_empty() && !port.is_due(*until) {
             return None;
         }
         let Inquiry { views, witnesses, .. } = self.inquiry.take()?;
@@ -118,7 +117,7 @@ impl Locator {
         Some(Ok(view))
     }
 
-    fn ask_witnesses(&mut self, env: &mut Env<'_, '_>, source: &Source, view: View) {
+    fn ask_witnesses(&mut self, port: &mut Port, source: &Source, view: View) {
         let mut inquiry = self.inquiry.take().expect("a broker was asked");
         // Each takes a connection.
         let count = match inquiry.lane {
@@ -132,7 +131,7 @@ impl Locator {
         let listed = view.brokers.values().map(String::as_str).filter(|one| *one != first);
         // Neighbouring IDs may share a rack.
         let spread = listed.step_by((view.brokers.len() / count).max(1));
-        self.calls.retain(|_, line| line.poll::<MetadataResponse>(env).is_none());
+        self.calls.retain(|_, line| line.poll::<MetadataResponse>(port).is_none());
         for address in spread.chain(self.addresses(source)) {
             let is_new = address != first && inquiry.witnesses.iter().all(|one| one != address);
             if is_new && inquiry.witnesses.len() < count && mutant!(W09, true, false) {
@@ -142,22 +141,23 @@ impl Locator {
         for address in &inquiry.witnesses {
             let line = self.calls.entry(address.clone()).or_default();
             if line.is_idle() {
-                line.send(env, source, inquiry.lane, address, &inquiry.request);
+                line.send(port, source, inquiry.lane, address, &inquiry.request);
                 inquiry.awaited.push(address.clone());
             }
         }
-        let round_trip_ms = env.now().ms_since(self.line.sent).min(env.interval_ms(1));
-        inquiry.until = env.now().after_ms(env.interval_ms(5) + 2 * round_trip_ms);
+        let round_trip_ms =
+            port.now().ms_since(self.line.sent).min(port.timing.request_timeout_ms / 2);
+        inquiry.until = port.now().after_ms(port.timing.witness_wait_ms + 2 * round_trip_ms);
         inquiry.views.push((first, view));
         self.inquiry = Some(inquiry);
     }
 }
 
-fn checked(env: &Env<'_, '_>, source: &Source, address: &str, view: View) -> Result<View, String> {
+fn checked(port: &Port, source: &Source, address: &str, view: View) -> Result<View, String> {
     let found = view.cluster_id.as_str();
     match source.mirror.cluster_id.as_deref() {
         _ if found.is_empty() => Err(format!("{address} has no cluster ID yet")),
-        _ if env.replicas.metadata.cluster_id() == Some(found) => Err(format!(
+        _ if port.cluster_id.as_deref() == Some(found) => Err(format!(
             "{address} has this cluster's own ID. Correct the address with `sordini mirror update \
              --source`"
         )),

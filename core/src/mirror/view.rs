@@ -1,7 +1,6 @@
 //! A source's brokers, topics and leaders, from its Metadata response.
 
-use super::Env;
-use super::port::{Lane, Line, Source, error_text};
+use super::port::{Lane, Line, Port, Source, error_text};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::Mono;
 use sordini_mutant::mutant;
@@ -13,6 +12,8 @@ use sordini_wire::message::metadata::MetadataResponse;
 /// The timestamps of ListOffsets for the ends of a log.
 pub(super) const LATEST: i64 = -1;
 pub(super) const EARLIEST: i64 = -2;
+/// The ID of a topic on a source without topic IDs.
+pub(super) const NO_ID: [u8; 16] = [0; 16];
 
 /// What the brokers of the source knew.
 #[derive(Clone, Debug, Default)]
@@ -176,11 +177,11 @@ impl View {
         is_confirmed.then_some(Confirmed(self.asked))
     }
 
-    /// The topic with this name and ID.
+    /// The topic with this name and ID. Where either ID is unknown, the name decides.
     pub fn topic(&self, name: &str, id: [u8; 16]) -> Result<&SourceTopic, Absence> {
         let topic = self.topics.get(name).ok_or(Absence::Unasked)?;
         match ErrorCode(topic.error) {
-            ErrorCode::NONE if topic.id == id => Ok(topic),
+            ErrorCode::NONE if topic.id == id || [topic.id, id].contains(&NO_ID) => Ok(topic),
             ErrorCode::NONE => Err(Absence::Recreated),
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => Err(Absence::Deleted),
             _ => Err(Absence::Error(topic.error)),
@@ -245,7 +246,7 @@ pub(super) fn listed(responses: impl IntoIterator<Item = ListOffsetsResponse>) -
 
 /// Asks each leader for the ends of its partitions of these topics.
 pub(super) fn ask_for_ends<'a>(
-    env: &mut Env<'_, '_>,
+    port: &mut Port,
     (source, lane, line): (&Source, Lane, &mut Line),
     view: &'a View,
     topics: impl Iterator<Item = (&'a str, &'a SourceTopic)>,
@@ -261,7 +262,7 @@ pub(super) fn ask_for_ends<'a>(
     }
     for (address, partitions) in by_leader {
         let request = list_offsets(partitions.into_iter(), LATEST, is_uncommitted);
-        line.send(env, source, lane, address, &request);
+        line.send(port, source, lane, address, &request);
     }
 }
 

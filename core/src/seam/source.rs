@@ -10,7 +10,7 @@ use bytes::Bytes;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SourceOp {
-    /// Comes back in the completion. Unique within a process.
+    /// Comes back in the completion. No other operation in flight has it.
     pub id: u64,
     pub request: SourceRequest,
 }
@@ -72,6 +72,13 @@ pub enum SourceResult {
     Stored,
     /// Why, for people. A call may still have taken effect.
     Failed(String),
+    /// The call was not sent, since the broker serves only these versions; none if `max < min`.
+    Unsupported {
+        min: i16,
+        max: i16,
+    },
+    /// The broker has rejected the login or the TLS handshake, as it probably will again.
+    Rejected(String),
 }
 
 /// The result of a [`SourceOp`].

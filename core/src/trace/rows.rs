@@ -182,6 +182,8 @@ variants!(SourceResult {
     1 Loaded(credentials),
     2 Stored,
     3 Failed(why),
+    4 Unsupported { min, max },
+    5 Rejected(why),
 });
 
 fields!(StoreOp { id, timeout_ms, request });
