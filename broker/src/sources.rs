@@ -161,7 +161,9 @@ impl Worker {
             let result = link.call(&call);
             // Otherwise each of the requests behind it would wait for a timeout of its own.
             let behind = match &result {
-                SourceResult::Failed(_) if !link.is_connected() => self.take_like(&call),
+                SourceResult::Failed(_) | SourceResult::Rejected(_) if !link.is_connected() => {
+                    self.take_like(&call)
+                }
                 _ => Vec::new(),
             };
             behind.into_iter().for_each(|(_, reply)| reply.send(result.clone()));

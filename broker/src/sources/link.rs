@@ -1,10 +1,9 @@
 //! One connection to a broker of a source, which is opened again whenever it has become unusable.
 
-use anyhow::{Context, Error, Result, anyhow, bail};
+use anyhow::{Context, Error, Result, anyhow};
 use sordini_client::admin::mirror::SourceProperties;
 use sordini_client::connection::{RawConnection, TimedOut};
 use sordini_client::{Address, AuthenticationFailed, Security, error_chain, is_disconnected};
-use sordini_core::api;
 use sordini_core::seam::Hidden;
 use sordini_core::seam::source::{SourceCall, SourceResult};
 use std::io::{self, ErrorKind};
@@ -37,28 +36,38 @@ impl Link {
 
     /// Sends a request at most once.
     pub fn call(&mut self, call: &SourceCall) -> SourceResult {
-        self.try_call(call).unwrap_or_else(|error| {
-            SourceResult::Failed(error_chain(&error).chars().take(ERROR_CHARS_MAX).collect())
-        })
-    }
-
-    fn try_call(&mut self, call: &SourceCall) -> Result<SourceResult> {
         let wait = Duration::from_millis(call.timeout_ms);
-        let connection = self.connect(call, wait)?;
-        check_version(connection, call)?;
+        let connection = match self.connect(call, wait) {
+            Ok(connection) => connection,
+            Err(error) if is_disconnected(&error) => {
+                return SourceResult::Failed(text(&explain(error, &call.address, wait)));
+            }
+            Err(error) => {
+                return SourceResult::Rejected(text(&explain(error, &call.address, wait)));
+            }
+        };
+        let (min, max) = connection.versions(call.key).map_or((0, -1), |all| all.into_inner());
+        if !(min..=max).contains(&call.version) {
+            return SourceResult::Unsupported { min, max };
+        }
         let bytes_max = usize::try_from(call.response_bytes_max).unwrap_or(usize::MAX);
         let response = connection.call((call.key, call.version), &call.body, wait, bytes_max);
         let is_first = !std::mem::replace(&mut self.has_responded, true);
         let error = match response {
-            Ok(body) => return Ok(SourceResult::Response { body, is_first }),
+            Ok(body) => return SourceResult::Response { body, is_first },
             Err(error) => error,
         };
         self.connection = None;
         // A SASL listener serves ApiVersions to anyone, and then closes the connection.
         if is_first && self.security.mechanism().is_none() && is_disconnected(&error) {
-            bail!("{}; if it requires SASL, give a login with {UPDATE}", error_chain(&error));
+            let why = format!("{}; if it requires SASL, give a login with {UPDATE}", text(&error));
+            return if error.is::<TimedOut>() {
+                SourceResult::Failed(why)
+            } else {
+                SourceResult::Rejected(why)
+            };
         }
-        Err(error)
+        SourceResult::Failed(text(&error))
     }
 
     fn connect(&mut self, call: &SourceCall, wait: Duration) -> Result<&mut RawConnection> {
@@ -80,31 +89,19 @@ impl Link {
             None => {
                 self.has_responded = false;
                 let address: Address = call.address.parse()?;
-                let opened = RawConnection::open(&address, &self.security, wait);
-                opened.map_err(|error| explain(error, &address, wait))?
+                RawConnection::open(&address, &self.security, wait)?
             }
         };
         Ok(self.connection.insert(connection))
     }
 }
 
-fn check_version(connection: &RawConnection, call: &SourceCall) -> Result<()> {
-    let SourceCall { address, key, version, .. } = call;
-    let name = || api::row(*key).map_or("this API", |row| row.name);
-    match connection.versions(*key) {
-        Some(served) if served.contains(version) => Ok(()),
-        Some(served) if version < served.start() => {
-            bail!("{address} serves {} version {version} no longer: upgrade Sordini", name())
-        }
-        _ => bail!(
-            "{address} does not serve {} version {version}: a mirror needs Kafka 3.9 or later",
-            name()
-        ),
-    }
+fn text(error: &Error) -> String {
+    error_chain(error).chars().take(ERROR_CHARS_MAX).collect()
 }
 
 /// The client's own remedies name the options of commands.
-fn explain(error: Error, address: &Address, wait: Duration) -> Error {
+fn explain(error: Error, address: &str, wait: Duration) -> Error {
     if error.is::<AuthenticationFailed>() {
         return anyhow!("{}; give other credentials with {UPDATE}", error_chain(&error));
     }

@@ -12,47 +12,33 @@ use sordini_wire::primitive::{Reader, Str, Writer};
 use std::io::{self, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::ops::RangeInclusive;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The longest response of the handshake.
 const HANDSHAKE_BYTES_MAX: usize = 1 << 20;
 /// How much of a long encrypted response is read at a time. rustls alone reads 4 KiB.
 const READ_AHEAD_BYTES: usize = 128 << 10;
 
-/// Sends one request at a time, and never repeats one.
+/// Sends one request at a time, and never repeats one. It renews its SASL session in place.
 #[derive(Debug)]
 pub struct RawConnection {
     inner: Connection,
-    /// When its last login began.
-    logged_in: Instant,
 }
 
 impl RawConnection {
     /// Connects, negotiates versions and authenticates. No step waits longer than `wait` for a byte.
     pub fn open(address: &Address, security: &Security, wait: Duration) -> Result<RawConnection> {
-        let (logged_in, wait) = (Instant::now(), wait.max(Duration::from_millis(1)));
+        let wait = wait.max(Duration::from_millis(1));
         let link = security.link(address.connect(wait.min(CONNECT_TIMEOUT))?, address)?;
         let mut inner = Connection::over(link, address, wait, HANDSHAKE_BYTES_MAX)?;
         inner.set_read_timeout(wait)?;
         security.authenticate(&mut inner)?;
-        Ok(RawConnection { inner, logged_in })
+        Ok(RawConnection { inner })
     }
 
-    /// False if a request has failed, the broker has closed it, or its SASL session ends soon.
+    /// False if a request has failed, or the broker has closed it.
     pub fn is_usable(&self) -> bool {
-        !self.inner.is_broken && !self.is_expiring() && self.inner.is_quiet()
-    }
-
-    fn is_expiring(&self) -> bool {
-        self.inner.session_lifetime.is_some_and(|all| self.logged_in.elapsed() >= all / 5 * 4)
-    }
-
-    /// Authenticates again if its SASL session ends soon (KIP-368). It is unusable if that fails.
-    pub fn renew(&mut self, security: &Security) {
-        if self.is_expiring() && !self.inner.is_broken && self.inner.is_quiet() {
-            self.logged_in = Instant::now();
-            self.inner.is_broken = security.authenticate(&mut self.inner).is_err();
-        }
+        !self.inner.is_broken && self.inner.is_quiet()
     }
 
     /// The broker's versions of an API.
@@ -72,6 +58,7 @@ impl RawConnection {
         let api = ApiKey(key).api().with_context(|| format!("Kafka has no API {key}"))?;
         let (inner, wait) = (&mut self.inner, wait.max(Duration::from_millis(1)));
         ensure!(!inner.is_broken, "an earlier request on the connection has failed");
+        inner.renew_session()?;
         inner.is_broken = true;
         inner.correlation = inner.correlation.wrapping_add(1) & i32::MAX;
         let header = RequestHeader {
