@@ -327,6 +327,12 @@ impl Pair<'_> {
                     .strip_prefix(side.other().host())
                     .and_then(|rest| rest[1..].parse::<u16>().ok());
                 let node = port.expect("an address of the other cluster") - Mirroring::FIRST_PORT;
+                let (route, api) = ((process, node.into()), (call.key, call.version));
+                if self.old.is_none()
+                    && let Some(result) = self.kafka.refusal(self.now, route, api)
+                {
+                    return self.complete(side, process, op.id, result);
+                }
                 let request = Request {
                     key: call.key,
                     version: call.version,

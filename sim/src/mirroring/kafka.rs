@@ -6,14 +6,19 @@
 //! controller keeps responding from the state that it had.
 
 mod admin;
+mod checks;
 mod cleaner;
 mod data;
+mod versions;
+
+pub(super) use checks::check;
 
 use super::Pair;
 use super::calls::{Outage, Request};
 use super::history::{CONSUMED, Place, TABLE, TRIMMED};
 use crate::chance::Chance;
 use crate::heap::{MS, Nanos};
+use crate::scenario::KafkaTraits;
 use bytes::Bytes;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::api::ApiKey;
@@ -67,6 +72,8 @@ pub(super) struct Kafka {
     /// A restart ends all connections.
     pub life: u64,
     pub first_offset: i64,
+    traits: KafkaTraits,
+    watch: checks::Watch,
     down_until: Nanos,
     now: Nanos,
     chance: Chance,
@@ -104,11 +111,13 @@ impl Topic {
 }
 
 impl Kafka {
-    pub fn new(chance: Chance, first_offset: i64) -> Kafka {
+    pub fn new(chance: Chance, first_offset: i64, traits: KafkaTraits) -> Kafka {
         let (topics, offsets, transaction) = Default::default();
         Kafka {
             life: 0,
             first_offset,
+            traits,
+            watch: Default::default(),
             down_until: 0,
             now: 0,
             chance,
@@ -152,13 +161,23 @@ impl Kafka {
         let is_write = matches!(ApiKey(request.key), ApiKey::CREATE_ACLS | ApiKey::DELETE_ACLS);
         match self.stale.as_mut().filter(|stale| stale.broker == broker && now < stale.until) {
             Some(_) if is_write => (None, 0),
-            Some(stale) => stale.state.serve(now, broker, request),
-            None => self.serve(now, broker, request),
+            Some(stale) => stale.state.respond(now, broker, request, true),
+            None => self.respond(now, broker, request, true),
         }
     }
 
     /// The response, and how long it is held. None if the broker is down.
     pub fn serve(&mut self, now: Nanos, broker: u32, request: &Request) -> (Option<Bytes>, Nanos) {
+        self.respond(now, broker, request, false)
+    }
+
+    fn respond(
+        &mut self,
+        now: Nanos,
+        broker: u32,
+        request: &Request,
+        is_mirror: bool,
+    ) -> (Option<Bytes>, Nanos) {
         fn run<Q: Message, R: Message>(request: &Request, handle: impl FnOnce(Q) -> R) -> Bytes {
             let decoded = Q::decode(&mut Reader::new(request.body.clone()), request.version);
             handle(decoded.expect("a request can be read")).to_bytes(request.version)
@@ -177,18 +196,20 @@ impl Kafka {
         let mut wait = 0;
         let response = match ApiKey(request.key) {
             ApiKey::PRODUCE => run(request, |r| self.produce(broker, r)),
-            ApiKey::FETCH => run(request, |r| self.fetch(broker, r, &mut wait)),
+            ApiKey::FETCH => run(request, |r| self.fetch(broker, r, is_mirror, &mut wait)),
             ApiKey::LIST_OFFSETS => run(request, |r| self.list_offsets(broker, r)),
             ApiKey::DELETE_RECORDS => run(request, |r| self.delete_records(r)),
             ApiKey::INIT_PRODUCER_ID => run(request, |r| self.init_producer(r)),
             ApiKey::ADD_PARTITIONS_TO_TXN => run(request, |r| self.add_partitions(r)),
             ApiKey::END_TXN => run(request, |r| self.end_transaction(r)),
             ApiKey::METADATA => run(request, |r| self.metadata(r)),
-            ApiKey::FIND_COORDINATOR => {
-                run(request, |r| admin::find_coordinator(self.brokers()[0], r))
-            }
+            ApiKey::FIND_COORDINATOR => run(request, |r| self.coordinator(r)),
             ApiKey::LIST_GROUPS => run(request, |r| self.list_groups(broker, r)),
             ApiKey::OFFSET_COMMIT => run(request, |r| self.commit(r)),
+            ApiKey::API_VERSIONS => self.api_versions().to_bytes(request.version),
+            ApiKey::OFFSET_FETCH if request.version < 8 => {
+                run(request, |r| self.committed_of_one(r))
+            }
             ApiKey::OFFSET_FETCH => run(request, |r| self.committed(r)),
             ApiKey::CREATE_TOPICS => run(request, |r| self.create_topic(r)),
             ApiKey::CREATE_PARTITIONS => run(request, |r| self.grow_topic(r)),

@@ -158,6 +158,7 @@ impl<'w> Pair<'w> {
             kafka: Kafka::new(
                 Chance::of(seed, Entity::Node(u32::MAX), Purpose::Content),
                 first_offset as i64,
+                story.kafka,
             ),
             history: History::new(has(&["clock_step", "clock_frozen", "clock_drift"])),
             heap: Heap::new(Chance::of(seed, Entity::Node(u32::MAX), Purpose::Ties)),
@@ -250,6 +251,7 @@ impl<'w> Pair<'w> {
         self.on_guests(side, guests);
         if self.old.is_none() {
             acls::check(self.new)?;
+            kafka::check(self)?;
         }
         stepped.map(drop).map_err(|failure| match side {
             Side::Old => Failure { what: format!("the source: {}", failure.what), ..failure },

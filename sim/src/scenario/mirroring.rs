@@ -2,6 +2,8 @@
 //!
 //! Both clusters have the scenario's nodes, settings and faults, each with its own seed.
 
+pub(crate) mod kafka;
+
 use super::draft::{Draft, Keys, keys, set};
 use super::draw::{failovers, faults, limits, pace, replication, storage};
 use super::shape::Shape;
@@ -34,6 +36,7 @@ pub enum Ending {
 pub struct Mirroring {
     /// Whether the source is a scripted Kafka, and not a second Sordini.
     pub is_kafka: bool,
+    pub(crate) kafka: kafka::KafkaTraits,
     /// See [`Ending`].
     pub ending: Ending,
     /// How often that Kafka loses the tail of a partition.
@@ -61,6 +64,7 @@ impl Mirroring {
         let endings = [Ending::None, Ending::Stop, Ending::Reverse, Ending::Force];
         let mirroring = Mirroring {
             is_kafka: table.choice("source", &["sordini", "kafka"])? == Some(1),
+            kafka: kafka::KafkaTraits::read(&table)?,
             ending: endings
                 [table.choice("ending", &["none", "stop", "reverse", "force"])?.unwrap_or(1)],
             losses: table.number("losses", 0..100)?.unwrap_or(0),
@@ -78,6 +82,8 @@ impl Mirroring {
             return Err(table.bad("reverse and hides_fence need source = \"sordini\""));
         } else if !is_kafka && (mirroring.stale_broker || mirroring.hides_loss) {
             return Err(table.bad("stale_broker and hides_loss need source = \"kafka\""));
+        } else if !is_kafka && mirroring.kafka != kafka::KafkaTraits::default() {
+            return Err(table.bad("versions and other traits of a Kafka need source = \"kafka\""));
         } else if !is_kafka && losses > 0 {
             return Err(table.bad_at("losses", "losses needs source = \"kafka\""));
         }
@@ -172,6 +178,7 @@ fn story(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
             set!(draft.mirror, stale_broker = chance.odds(1, 3));
             set!(draft.mirror, hides_loss = chance.odds(1, 3));
             set!(draft.mirror, cleans_markers = chance.odds(1, 3));
+            kafka::draw(chance, draft);
         }
         false => {
             let can_hide = shape.is_cluster() && ["stop", "reverse"].contains(&ending);

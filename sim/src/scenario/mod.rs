@@ -57,6 +57,7 @@ mod tool;
 pub use balancing::Machines;
 pub use draw::draw;
 pub use file_system::FileSystems;
+pub(crate) use mirroring::kafka::KafkaTraits;
 pub use mirroring::{Ending, Mirroring};
 pub use pairs::{Pair, Pairs};
 pub use params::{BadInput, Parameter, Params, Source, show};

@@ -1,5 +1,6 @@
 //! The scripted Kafka's topics, groups and ACLs.
 
+use super::checks::INHERITED;
 use super::{BROKERS, Kafka, Partition, Topic};
 use crate::heap::MS;
 use crate::mirroring::Side;
@@ -8,7 +9,7 @@ use bytes::Bytes;
 use sordini_btree::BTreeSet;
 use sordini_wire::api::ApiKey;
 use sordini_wire::error::ErrorCode;
-use sordini_wire::message::{Message, api_versions, create_acls, create_partitions, create_topics};
+use sordini_wire::message::{Message, create_acls, create_partitions, create_topics};
 use sordini_wire::message::{delete_acls, describe_acls, describe_client_quotas, describe_configs};
 use sordini_wire::message::{describe_user_scram_credentials as scram, find_coordinator};
 use sordini_wire::message::{list_groups, metadata, offset_commit, offset_fetch};
@@ -18,11 +19,11 @@ use sordini_wire::primitive::{Str, Uuid};
 const TOPIC: i8 = 2;
 const WRITE: i8 = 4;
 const DENY: i8 = 2;
+const STATIC_BROKER_CONFIG: i8 = 4;
 
-/// It has no features, quotas or users.
+/// It has no quotas or users.
 pub(super) fn empty_response(key: ApiKey, version: i16) -> Bytes {
     match key {
-        ApiKey::API_VERSIONS => api_versions::ApiVersionsResponse::default().to_bytes(version),
         ApiKey::DESCRIBE_CLIENT_QUOTAS => {
             describe_client_quotas::DescribeClientQuotasResponse::default().to_bytes(version)
         }
@@ -72,7 +73,7 @@ impl Kafka {
                 let partitions = (0..).zip(&topic.partitions).map(partition).collect();
                 metadata::MetadataResponseTopic {
                     name: Some(name),
-                    topic_id: topic.id,
+                    topic_id: if self.traits.release() == "3.4" { Uuid::ZERO } else { topic.id },
                     partitions,
                     ..Default::default()
                 }
@@ -153,8 +154,12 @@ impl Kafka {
         };
         let result = |asked: DescribeConfigsResource| {
             let topic = self.topics.get(&asked.resource_name);
-            let configs =
-                topic.into_iter().flat_map(|one| &one.configs).cloned().map(config).collect();
+            let own = topic.into_iter().flat_map(|one| &one.configs).cloned().map(config);
+            let inherited = topic.filter(|_| self.traits.inherits_configs).map(|_| {
+                let default = config((Str::of(INHERITED.0), Some(Str::of(INHERITED.1))));
+                DescribeConfigsResourceResult { config_source: STATIC_BROKER_CONFIG, ..default }
+            });
+            let configs = own.chain(inherited).collect();
             DescribeConfigsResult {
                 resource_name: asked.resource_name,
                 configs,

@@ -1,6 +1,6 @@
 //! The scripted Kafka's logs and transactions.
 
-use super::{Kafka, Partition, Stored};
+use super::{Kafka, Partition, Stored, TRIMMED, versions};
 use crate::heap::{MS, Nanos};
 use bytes::BytesMut;
 use sordini_wire::batch::{Batch, Marker, stamp};
@@ -10,6 +10,8 @@ use sordini_wire::message::{init_producer_id as init, list_offsets, produce};
 
 /// The ID of the only transactional producer.
 const TRANSACTIONAL: i64 = 0;
+/// Until then, a first copy that is outrun gets only the first batch of a log.
+const OUTRUN_UNTIL: Nanos = 2300 * MS;
 
 impl Partition {
     fn append(&mut self, batch: Batch, replicated_at: Nanos) -> i64 {
@@ -62,6 +64,7 @@ impl Kafka {
         let is_transactional = batch.attributes().transactional();
         let is_added = self.transaction.0 == batch.producer_epoch()
             && self.transaction.1.contains(&(topic.clone(), data.index));
+        let old_end = if is_transactional { 0 } else { self.old_end() };
         let appended = self.led(broker, (topic, data.index), -1).and_then(|partition| {
             let key = (batch.producer_id(), batch.producer_epoch(), batch.base_sequence());
             match partition.sequences.get(&key) {
@@ -70,6 +73,7 @@ impl Kafka {
                 Some(offset) => return Ok(*offset),
                 None => {}
             }
+            let batch = if partition.end < old_end { versions::downgraded(&batch) } else { batch };
             let offset = partition.append(batch, replicated_at);
             partition.sequences.insert(key, offset);
             partition.open = partition.open.or(is_transactional.then_some(offset));
@@ -94,6 +98,7 @@ impl Kafka {
         &mut self,
         broker: u32,
         request: fetch::FetchRequest,
+        is_mirror: bool,
         wait: &mut Nanos,
     ) -> fetch::FetchResponse {
         let (now, mut responses, mut room) = (self.now, Vec::new(), request.max_bytes as usize);
@@ -108,10 +113,17 @@ impl Kafka {
                     high_watermark: -1,
                     ..Default::default()
                 };
+                let is_outrun = is_mirror
+                    && self.traits.outruns_first_copy
+                    && now < OUTRUN_UNTIL
+                    && (&*name, asked.partition) == TRIMMED;
                 match self.led(broker, (&name, asked.partition), asked.current_leader_epoch) {
                     Err(code) => data.error_code = code.0,
                     Ok(one) if !(one.start..=one.end).contains(&asked.fetch_offset) => {
                         data.error_code = ErrorCode::OFFSET_OUT_OF_RANGE.0
+                    }
+                    Ok(one) if is_outrun && asked.fetch_offset > one.start => {
+                        data.error_code = ErrorCode::KAFKA_STORAGE_ERROR.0
                     }
                     Ok(one) => {
                         (data.log_start_offset, data.high_watermark) =
@@ -125,16 +137,22 @@ impl Kafka {
                         };
                         let mut records = BytesMut::new();
                         let batches = one.log.iter().map(|stored| &stored.batch);
-                        for batch in batches.filter(|batch| {
+                        let batches = batches.filter(|batch| {
                             (asked.fetch_offset + 1..=end).contains(&batch.next_offset())
-                        }) {
+                        });
+                        let encoded = batches.map(|batch| match is_mirror {
+                            true => versions::on_disk(batch, asked.fetch_offset),
+                            false => batch.bytes().clone(),
+                        });
+                        let count = if is_outrun { 1 } else { usize::MAX };
+                        for bytes in encoded.filter(|bytes| !bytes.is_empty()).take(count) {
                             // Only the response's first batch may exceed the limit. Others are cut off.
                             let len = if std::mem::take(&mut is_empty) {
-                                batch.size()
+                                bytes.len()
                             } else {
-                                batch.size().min(room)
+                                bytes.len().min(room)
                             };
-                            records.extend_from_slice(&batch.bytes()[..len]);
+                            records.extend_from_slice(&bytes[..len]);
                             room = room.saturating_sub(len);
                         }
                         data.records = Some(records.freeze().into());
