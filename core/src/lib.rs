@@ -25,7 +25,7 @@ mod introduction;
 pub mod limits;
 mod maintenance;
 pub mod metadata;
-mod mirror;
+pub mod mirror;
 pub mod node;
 pub mod offsets;
 pub mod partition;

@@ -221,10 +221,7 @@ impl Node {
                 let (Lent { deliveries, replicas, .. }, mut cx) = self.lend(ctx);
                 deliveries.on_read(replicas, &mut cx, number, result)
             }
-            Ticket::Mirror(log, number) => {
-                let (mirrors, _, mut env) = self.lend_mirrors(ctx);
-                mirrors.on_read(&mut env, log, number, result)
-            }
+            Ticket::Mirror(log, number) => self.on_mirror_read(ctx, log, number, result),
             Ticket::Cut => {
                 let (Lent { tiering, replicas, .. }, mut cx) = self.lend(ctx);
                 tiering.cuts.on_disk(replicas, &mut cx, result)

@@ -1146,6 +1146,51 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Sordini 9c382412",
     },
     Mutant {
+        id: "Y01",
+        change: "a group that moves to a paused copy does not wait for its offsets",
+        known_from: "the release of format 5",
+    },
+    Mutant {
+        id: "Y02",
+        change: "a copied offset stays after the source has deleted it",
+        known_from: "the release of format 5",
+    },
+    Mutant {
+        id: "Y03",
+        change: "a group that has gone back to the source is not reported",
+        known_from: "the release of format 5",
+    },
+    Mutant {
+        id: "Y04",
+        change: "the groups of an offline source coordinator count as copied",
+        known_from: "the release of format 5",
+    },
+    Mutant {
+        id: "Y05",
+        change: "a reversed mirror rewinds a group that never moved",
+        known_from: "the release of format 5",
+    },
+    Mutant {
+        id: "Y06",
+        change: "copied group offsets advance while other copies lag",
+        known_from: "the release of format 5",
+    },
+    Mutant {
+        id: "Y07",
+        change: "a topic that has no copy is not reported as missing",
+        known_from: "the release of format 5",
+    },
+    Mutant {
+        id: "Y08",
+        change: "topics that the source refuses keep others from being copied",
+        known_from: "the release of format 5",
+    },
+    Mutant {
+        id: "Y09",
+        change: "a forced cut-over includes topics that share transactions",
+        known_from: "the release of format 5",
+    },
+    Mutant {
         id: "Z01",
         change: "a copy that stands still keeps its slot",
         known_from: "Sordini 9c382412",

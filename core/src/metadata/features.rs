@@ -54,6 +54,8 @@ impl FeatureLevel {
     pub const ACL_GROUPS: FeatureLevel = FeatureLevel(5);
     /// Sordini's commands are APIs of their own, which earlier controllers would not serve.
     pub const COMMAND_APIS: FeatureLevel = FeatureLevel(5);
+    /// Mirrors mark the group offsets that they copy, and keep them behind the copied records.
+    pub const COPIED_OFFSETS: FeatureLevel = FeatureLevel(5);
     /// The highest level that this build supports. Nothing may be gated on it, because it moves.
     pub const LATEST: FeatureLevel = FeatureLevel(5);
 

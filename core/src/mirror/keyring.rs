@@ -1,11 +1,14 @@
 //! The credentials for sources. The metadata have only their IDs, so each node gets them from
 //! another one, and has the adapter store them.
 
-use super::Env;
+use super::port::Port;
 use crate::base::mirror::messages::MirrorMessage;
+use crate::context::Context;
 use crate::metadata::MetadataRecord;
 use crate::metadata::mirrors::MirrorChange;
+use crate::peers::Peers;
 use crate::peers::frame::Frame;
+use crate::replicas::Replicas;
 use crate::seam::source::{Credentials, SourceRequest, SourceResult};
 use crate::seam::{Fact, Hidden, NodeId};
 use bytes::Bytes;
@@ -50,45 +53,45 @@ impl Keyring {
         }
     }
 
-    pub fn send(&self, env: &mut Env<'_, '_>, to: NodeId, id: u64) {
+    pub fn send(&self, peers: &mut Peers, to: NodeId, id: u64) {
         if let Some(properties) = self.get(id) {
-            env.peers.say(to, &Frame::Credentials { id, properties }, &[]);
+            peers.say(to, &Frame::Credentials { id, properties }, &[]);
         }
     }
 
     /// Reads the file, asks for what it lacks, and keeps in it what the metadata refer to.
-    pub fn advance(&mut self, env: &mut Env<'_, '_>) {
+    pub fn advance(&mut self, replicas: &Replicas, cx: &mut Context<'_, '_>, port: &mut Port) {
         if let Some((id, _)) = self.operation {
-            let Some(result) = env.port.take(id) else { return };
-            self.on_result(env, result);
+            let Some(result) = port.take(id) else { return };
+            self.on_result(cx, port, result);
         }
-        let now = (env.replicas.metadata.mirrors().changed_at, self.changes);
-        if self.settled == Some(now) || !env.is_due(self.retry_at) {
+        let now = (replicas.metadata.mirrors().changed_at, self.changes);
+        if self.settled == Some(now) || !port.is_due(self.retry_at) {
             return;
         }
         let Some(stored) = &self.stored else {
-            self.operation = Some((env.port.submit(SourceRequest::Load), None));
+            self.operation = Some((port.submit(SourceRequest::Load), None));
             return;
         };
-        let (committed, proposed) = references(env);
+        let (committed, proposed) = references(replicas);
         self.all.retain(|id, _| committed.contains(id) || proposed.contains(id));
         if !self.all.keys().eq(stored) {
             let one =
                 |(id, properties): (&u64, &Hidden)| Credentials::new(*id, properties.0.clone());
-            let id = env.port.submit(SourceRequest::Store(self.all.iter().map(one).collect()));
+            let id = port.submit(SourceRequest::Store(self.all.iter().map(one).collect()));
             self.operation = Some((id, Some(self.all.keys().copied().collect())));
         } else if committed.is_subset(stored) {
             self.settled = proposed.is_empty().then_some(now);
         } else if self.is_unread {
-            self.operation = Some((env.port.submit(SourceRequest::Load), None));
+            self.operation = Some((port.submit(SourceRequest::Load), None));
         }
         for id in committed.into_iter().filter(|id| !self.all.contains_key(id)) {
-            env.peers.say_all(&Frame::Mirror(Box::new(MirrorMessage::WantCredentials { id })));
-            self.retry_at = env.after_interval(10);
+            cx.peers.say_all(&Frame::Mirror(Box::new(MirrorMessage::WantCredentials { id })));
+            self.retry_at = port.after_ms(port.timing.retry_ms);
         }
     }
 
-    fn on_result(&mut self, env: &mut Env<'_, '_>, result: SourceResult) {
+    fn on_result(&mut self, cx: &mut Context<'_, '_>, port: &mut Port, result: SourceResult) {
         let (_, written) = self.operation.take().expect("it has a result");
         let has_failed = matches!(result, SourceResult::Failed(_));
         self.is_unread = has_failed && (self.is_unread || written.is_none());
@@ -100,9 +103,9 @@ impl Keyring {
             SourceResult::Failed(why) => {
                 // An unreadable file is replaced only with what other nodes supply.
                 self.stored.get_or_insert_default();
-                self.retry_at = env.after_interval(1);
+                self.retry_at = port.after_ms(port.timing.keyring_retry_ms);
                 if !std::mem::replace(&mut self.has_warned, true) {
-                    env.turn.facts.push(Fact::Warning(format!(
+                    cx.turn.facts.push(Fact::Warning(format!(
                         "the credentials of mirrors cannot be read or stored: {why}. This node \
                          depends on the others for them"
                     )));
@@ -114,8 +117,8 @@ impl Keyring {
 }
 
 /// The credentials that committed and uncommitted records refer to.
-fn references(env: &Env<'_, '_>) -> (BTreeSet<u64>, BTreeSet<u64>) {
-    let metadata = &env.replicas.metadata;
+fn references(replicas: &Replicas) -> (BTreeSet<u64>, BTreeSet<u64>) {
+    let metadata = &replicas.metadata;
     let proposed = metadata.tail().filter_map(|(_, record)| match record {
         MetadataRecord::Mirror { change } => match &**change {
             MirrorChange::Mirror { mirror, .. } => mirror.as_ref()?.credentials,

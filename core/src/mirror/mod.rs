@@ -1,8 +1,8 @@
 //! Mirrors: copies of another cluster's topics with the same offsets, and the cut-over to them.
 //!
-//! Partition leaders fetch records ([`fetcher`]), and group coordinators offsets ([`offsets`]). The
-//! controller follows the source's topics and runs cut-overs ([`director`]), from what the nodes
-//! [`report`]. The position of a copy is the end of its log; all other state is in the metadata.
+//! Partition leaders fetch records (`fetcher`), and group coordinators offsets (`offsets`). The
+//! controller follows the source's topics and runs cut-overs (`director`), from what the nodes
+//! `report`. The position of a copy is the end of its log; all other state is in the metadata.
 //!
 //! Each part is a state machine that is polled at the end of a turn.
 
@@ -10,26 +10,31 @@ mod batches;
 mod comparison;
 mod copier;
 mod director;
-mod env;
 mod fetcher;
+#[cfg(test)]
+mod fixture;
 mod keyring;
 mod link;
 mod locator;
+mod logs;
 mod offsets;
 mod port;
 mod report;
 mod timing;
 mod view;
 
-pub(crate) use env::Env;
-pub(crate) use offsets::{Asker, CopiedGroup};
+pub use director::preview_acls;
+pub(crate) use director::{Cluster, Followed, Proposals};
+pub(crate) use offsets::{Asker, CopiedGroup, Demand, Holdings};
 pub(crate) use port::Port;
 
 use crate::base::commands::CommandError;
 use crate::base::mirror::messages::{MirrorMessage, NodeReport};
 use crate::base::mirror::{MirrorCommand, MirrorOverview, MirrorReply, Phase};
-use crate::context::Local;
-use crate::peers::Peers;
+use crate::context::Context;
+use crate::group::copied::Kept;
+use crate::metadata::Metadata;
+use crate::metadata::draft::Admin;
 use crate::replicas::Replicas;
 use crate::seam::{DiskResult, NodeId};
 use bytes::Bytes;
@@ -38,8 +43,8 @@ use fetcher::Fetcher;
 use keyring::Keyring;
 use offsets::OffsetCopier;
 use port::Source;
-use sordini_btree::BTreeMap;
-use sordini_log::{LogId, Mono, Now, Offset};
+use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_log::{Epoch, LogId, Mono, Now, Offset};
 
 /// One mirror on this node.
 #[derive(Clone, Debug)]
@@ -65,33 +70,47 @@ pub(crate) struct Mirrors {
 }
 
 impl Mirrors {
-    /// Does the work that is due. `coordinators` lists the loaded group coordinators of this node,
-    /// which are to store the result.
-    pub fn flush(
+    /// Takes the messages, copies records, and reports to the controller.
+    pub fn copy_records(
         &mut self,
-        env: &mut Env<'_, '_>,
-        coordinators: &dyn Fn() -> Vec<i32>,
-    ) -> Vec<CopiedGroup> {
-        for (from, message) in env.port.begin_pass(env.now()) {
-            self.receive(env, from, message);
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        port: &mut Port,
+    ) {
+        Director::current(&mut self.director, port, replicas.partition(LogId::METADATA).leads());
+        for (from, message) in port.begin_pass(cx.now()) {
+            self.receive(replicas, cx, port, from, message);
         }
-        self.keyring.advance(env);
-        self.follow_metadata(env);
-        self.scan_if_due(env);
-        let mut copied = Vec::new();
-        for Mirrored { source, fetcher, offsets } in self.all.values_mut() {
-            fetcher.advance(env, source);
-            offsets.advance(env, source, coordinators, &mut copied);
+        self.keyring.advance(replicas, cx, port);
+        self.follow_metadata(&replicas.metadata);
+        self.scan_if_due(replicas, cx, port);
+        for Mirrored { source, fetcher, .. } in self.all.values_mut() {
+            fetcher.advance(replicas, cx, port, source);
         }
-        if let Some(director) = Director::current(&mut self.director, env) {
-            director.advance(env, self.all.values().map(|one| &one.source));
+    }
+
+    /// Returns what the coordinators are to store.
+    pub fn copy_offsets(&mut self, port: &mut Port, here: Holdings<'_>) -> Vec<CopiedGroup> {
+        let all = self.all.values_mut();
+        all.flat_map(|one| one.offsets.advance(port, here, &one.source)).collect()
+    }
+
+    /// Returns what the controller is to propose, if this node is that.
+    pub fn direct(&mut self, port: &mut Port, cluster: Cluster<'_>) -> Option<Proposals> {
+        let sources = self.all.values().map(|one| &one.source);
+        Some(self.director.as_mut()?.advance(port, cluster, sources))
+    }
+
+    /// The controller has proposed [`Proposals::topics`].
+    pub fn on_followed(&mut self, followed: Followed) {
+        if let Some(director) = &mut self.director {
+            director.on_followed(followed);
         }
-        copied
     }
 
     /// Adds and removes mirrors, and gives them their addresses and credentials.
-    fn follow_metadata(&mut self, env: &mut Env<'_, '_>) {
-        let state = env.replicas.metadata.mirrors();
+    fn follow_metadata(&mut self, metadata: &Metadata) {
+        let state = metadata.mirrors();
         let now = (state.changed_at, self.keyring.changes());
         if std::mem::replace(&mut self.known, now) == now {
             return;
@@ -111,39 +130,53 @@ impl Mirrors {
     }
 
     /// Finds the partitions that this node leads, and reports them to the controller.
-    fn scan_if_due(&mut self, env: &mut Env<'_, '_>) {
-        let now = (env.replicas.metadata.end(), env.replicas.leadership_changes);
-        let soon = (self.scanned != now).then(|| self.scanned_at.after_ms(env.interval_ms(100)));
-        if !Mono::earliest([soon, self.scan_at]).is_some_and(|due| env.is_due(due)) {
+    fn scan_if_due(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>, port: &mut Port) {
+        let now = (replicas.metadata.end(), replicas.leadership_changes);
+        let soon = (self.scanned != now).then(|| self.scanned_at.after_ms(port.timing.debounce_ms));
+        if !Mono::earliest([soon, self.scan_at]).is_some_and(|due| port.is_due(due)) {
             return;
         }
-        (self.scanned, self.scanned_at) = (now, env.now());
+        (self.scanned, self.scanned_at) = (now, port.now());
         let mut report = NodeReport::default();
         for Mirrored { source, fetcher, offsets } in self.all.values_mut() {
-            fetcher.scan(env, source);
-            report.mirrors.push(report::of_mirror(env, source, fetcher, offsets, &self.keyring));
-            report::of_copies(env, fetcher, &mut report.topics);
+            fetcher.scan(replicas, cx, port, source);
+            report.mirrors.push(report::of_mirror(
+                replicas,
+                port,
+                source,
+                fetcher,
+                offsets,
+                &self.keyring,
+            ));
+            report::of_copies(replicas, port, fetcher, &mut report.topics);
         }
-        report::of_fenced(env, &mut report.topics);
-        abort_after_cutover(env);
-        let awaits_election = env.replicas.reelect_after_cutover(env.peers, env.turn.now.mono);
-        let mut entries = env.replicas.metadata.mirrors().topics.values();
+        report::of_fenced(replicas, &mut report.topics);
+        abort_after_cutover(replicas, cx);
+        let awaits_election = replicas.reelect_after_cutover(cx.peers, cx.turn.now.mono);
+        let mut entries = replicas.metadata.mirrors().topics.values();
         let is_urgent = awaits_election
             || entries.any(|entry| entry.phase.is_stopping() || entry.is_being_fenced());
-        let period_ms = env.interval_ms(if is_urgent { 50 } else { 5 });
-        self.scan_at = (is_urgent || !self.all.is_empty()).then(|| env.after_ms(period_ms));
-        if let Some((controller, _)) = env.replicas.leader_of(LogId::METADATA)
+        let period_ms = if is_urgent { port.timing.poll_ms } else { port.timing.report_ms };
+        self.scan_at = (is_urgent || !self.all.is_empty()).then(|| port.after_ms(period_ms));
+        if let Some((controller, _)) = replicas.leader_of(LogId::METADATA)
             && self.scan_at.is_some()
         {
-            env.send(controller, MirrorMessage::Report { report });
+            port.send(controller, MirrorMessage::Report { report });
         }
     }
 
-    fn receive(&mut self, env: &mut Env<'_, '_>, from: NodeId, message: MirrorMessage) {
+    fn receive(
+        &mut self,
+        replicas: &Replicas,
+        cx: &mut Context<'_, '_>,
+        port: &mut Port,
+        from: NodeId,
+        message: MirrorMessage,
+    ) {
         match message {
             MirrorMessage::Report { report } => {
-                if let Some(director) = Director::current(&mut self.director, env) {
-                    director.on_report(env, from, report);
+                if let Some(director) = &mut self.director {
+                    director.on_report(port, &replicas.metadata, from, report);
                 }
             }
             MirrorMessage::Shares { nodes } => {
@@ -154,15 +187,23 @@ impl Mirrors {
                 }
             }
             MirrorMessage::WantEnds { logs } => {
-                let end_of = |log| self.all.values().find_map(|one| one.fetcher.end_of(env, log));
+                let end_of = |log| {
+                    self.all.values().find_map(|one| one.fetcher.end_of(replicas, cx.now(), log))
+                };
                 let ends = logs.into_iter().map(LogId).filter_map(end_of).collect();
-                env.send(from, MirrorMessage::Ends { ends });
+                port.send(from, MirrorMessage::Ends { ends });
             }
             MirrorMessage::Ends { ends } => {
-                self.all.values_mut().for_each(|one| one.offsets.on_ends(env.now(), &ends));
+                self.all.values_mut().for_each(|one| one.offsets.on_ends(port.now(), &ends));
             }
-            MirrorMessage::Synced { .. } => {}
-            MirrorMessage::WantCredentials { id } => self.keyring.send(env, from, id),
+            MirrorMessage::Synced { ages_ms } => {
+                for (name, age_ms) in ages_ms {
+                    if let Some(known) = self.all.get_mut(&name) {
+                        known.offsets.on_synced(port.now(), age_ms);
+                    }
+                }
+            }
+            MirrorMessage::WantCredentials { id } => self.keyring.send(cx.peers, from, id),
         }
     }
 
@@ -172,57 +213,67 @@ impl Mirrors {
     }
 
     /// The disk has read the last records of a copy.
-    pub fn on_read(&mut self, env: &mut Env<'_, '_>, log: LogId, number: u64, result: DiskResult) {
-        let copier = self.all.values_mut().find_map(|one| one.fetcher.copiers.get_mut(&log));
-        if let Some(copier) = copier {
-            copier.on_read(env, number, result);
+    pub fn on_read(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        port: &mut Port,
+        log: LogId,
+        number: u64,
+        result: DiskResult,
+    ) {
+        if let Some(one) = self.all.values_mut().find(|one| one.fetcher.copiers.contains_key(&log))
+        {
+            one.fetcher.on_read(replicas, cx, port, log, number, result);
         }
     }
 
     /// See [`OffsetCopier::awaits`].
     pub fn awaits_offsets(
         &mut self,
-        env: &mut Env<'_, '_>,
+        port: &mut Port,
+        metadata: &Metadata,
         mirror: &str,
-        group: &str,
-        asker: Asker,
+        demand: Demand<'_>,
     ) -> bool {
-        self.follow_metadata(env);
+        self.follow_metadata(metadata);
         let known = self.all.get_mut(mirror).filter(|one| !one.source.mirror.without.offsets);
-        known.is_some_and(|one| one.offsets.awaits(env, mirror, group, asker))
+        known.is_some_and(|one| one.offsets.awaits(port, mirror, demand))
     }
 
-    /// A coordinator could not store a group's offsets.
-    pub fn on_refused(&mut self, mirror: &str, group: &str, why: &str) {
+    /// A coordinator has stored a group's offsets, or says why it could not.
+    pub fn on_stored(&mut self, mirror: &str, group: &str, result: Result<Kept, &str>) {
         if let Some(known) = self.all.get_mut(mirror) {
-            known.offsets.on_refused(group, why);
+            known.offsets.findings.on_stored(group, result);
         }
     }
 
-    /// Runs a command on the controller.
+    /// Runs a command on the controller of this epoch. New credentials come with a random ID.
     ///
     /// # Errors
     /// Its cause and remedy.
     pub fn command(
         &mut self,
-        env: &mut Env<'_, '_>,
+        port: &mut Port,
+        admin: &mut Admin<'_>,
+        epoch: Option<Epoch>,
         command: MirrorCommand,
-        credentials: Option<Bytes>,
+        credentials: Option<(u64, Bytes)>,
     ) -> Result<MirrorReply, CommandError> {
-        let director = Director::current(&mut self.director, env).expect("the caller leads");
-        director.command(env, &mut self.keyring, command, credentials)
+        let director =
+            Director::current(&mut self.director, port, epoch).expect("the caller leads");
+        director.command(port, admin, &mut self.keyring, command, credentials)
     }
 
     /// All mirrors and fences, on the controller.
     pub fn overview(
         &self,
-        replicas: &Replicas,
-        local: &Local,
-        peers: &Peers,
+        metadata: &Metadata,
+        alive: &BTreeSet<NodeId>,
         now: Now,
     ) -> MirrorOverview {
         let new = Director::default();
-        self.director.as_deref().unwrap_or(&new).overview(replicas, local, peers, now)
+        self.director.as_deref().unwrap_or(&new).overview(metadata, alive, now)
     }
 
     pub fn fetched_bytes(&self) -> Vec<(String, u64)> {
@@ -231,13 +282,13 @@ impl Mirrors {
 }
 
 /// Aborts the transactions that a forced cut-over has left open.
-fn abort_after_cutover(env: &mut Env<'_, '_>) {
-    let (metadata, partitions) = (&env.replicas.metadata, &env.replicas.partitions);
+fn abort_after_cutover(replicas: &mut Replicas, cx: &Context<'_, '_>) {
+    let (metadata, partitions) = (&replicas.metadata, &replicas.partitions);
     let entries = metadata.mirrors().topics.iter();
     let torn = entries.filter(|(_, entry)| entry.phase == Phase::Stopped && entry.is_forced);
     let all = torn.filter_map(|(id, _)| metadata.topic_by_id(*id)).flat_map(|t| &t.partitions);
     let led: Vec<LogId> = all.map(|one| one.log).filter(|log| partitions.leads(*log)).collect();
     for log in led {
-        env.replicas.abort_after_cutover(env.local, env.turn.now, log);
+        replicas.abort_after_cutover(cx.local, cx.turn.now, log);
     }
 }

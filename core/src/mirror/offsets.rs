@@ -4,23 +4,45 @@
 //! offsets here and have not committed yet: their last commits at the source may be only moments
 //! old. A share group waits for the next periodic round instead, because only a list of the groups
 //! tells whether the source serves such groups at all.
+//!
+//! What a group wrote before a commit may be in any topic. So a periodic round raises offsets only
+//! once all running copies have caught up with the time at which it read them.
 
+mod findings;
+mod listing;
 mod round;
+#[cfg(test)]
+mod tests;
 
-use super::Env;
-use super::port::Source;
-use crate::base::mirror::Note;
+use super::port::{Port, Source};
+use crate::base::mirror::Phase;
 use crate::base::mirror::messages::{CopiedEnd, MirrorReport};
 use crate::group::copied::Copied;
-use crate::share::messages::PartitionKey;
+use crate::metadata::{Metadata, TopicId};
+use crate::seam::NodeId;
+use findings::Findings;
 use round::{Outcome, Round};
 use sordini_btree::{BTreeMap, BTreeSet};
-use sordini_log::{Mono, Offset};
+use sordini_log::{LogId, Mono, Offset};
 use sordini_wire::primitive::Str;
 
-const NOTES_MAX: usize = 20;
 /// The most groups that wait at a time.
 const WANTS_MAX: usize = 10_000;
+
+/// What this node has, as far as a copy of offsets depends on it.
+#[derive(Clone, Copy)]
+pub(crate) struct Holdings<'a> {
+    pub metadata: &'a Metadata,
+    /// Whether the disk takes more offsets.
+    pub has_room: bool,
+    pub leader_of: &'a dyn Fn(LogId) -> Option<NodeId>,
+    /// The partitions of `__consumer_offsets` whose coordinators are loaded.
+    pub coordinators: &'a dyn Fn() -> Vec<i32>,
+    /// The groups that have copied offsets in a topic.
+    pub groups_of: &'a dyn Fn(&str) -> Vec<Str>,
+    /// The partitions in which a group has them.
+    pub copies_of: &'a dyn Fn(&str) -> Vec<(Str, i32)>,
+}
 
 /// What a coordinator is to store: offsets, or a share group's start offsets.
 #[derive(Clone, Debug)]
@@ -28,7 +50,7 @@ pub(crate) struct CopiedGroup {
     pub mirror: String,
     pub group: Str,
     pub offsets: Vec<Copied>,
-    pub starts: Vec<(PartitionKey, i64)>,
+    pub is_share: bool,
 }
 
 /// A request that depends on a group's offsets.
@@ -40,9 +62,20 @@ pub(crate) enum Asker {
     ShareJoin,
 }
 
+/// Such a request, with the mirrored topics to which its group has not moved.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Demand<'a> {
+    pub group: &'a str,
+    pub topics: &'a [TopicId],
+    pub asker: Asker,
+    /// When it arrived, if that was in an earlier turn.
+    pub held_since: Option<Mono>,
+}
+
 /// A group that has asked for its offsets.
 #[derive(Clone, Debug, Default)]
 struct Want {
+    topics: BTreeSet<TopicId>,
     is_share: bool,
     /// A copy must have begun at this time or later.
     since: Mono,
@@ -74,15 +107,14 @@ pub(super) struct OffsetCopier {
     wants: BTreeMap<Str, Want>,
     /// Since when the source has not responded.
     failing_since: Option<Mono>,
-    /// The groups that were reported to get old offsets since it last did.
-    warned: BTreeSet<Str>,
-    /// Those of the last periodic round, and of the current one.
-    notes: [BTreeSet<Note>; 2],
+    /// The state of the mirrors that was last seen, and the revision and time of its last cut-over.
+    stopped: (Offset, Option<(u64, i64)>),
+    pub findings: Findings,
 }
 
 impl OffsetCopier {
     pub fn report(&self, now: Mono) -> MirrorReport {
-        let not_copied = self.notes[0].union(&self.notes[1]).cloned().collect();
+        let not_copied = self.findings.notes(now);
         let mut report = MirrorReport { not_copied, ..MirrorReport::default() };
         if let Some(Covered { began, from, coordinators }) = &self.covered {
             report.coordinators.clone_from(coordinators);
@@ -96,148 +128,171 @@ impl OffsetCopier {
         self.urgent.on_ends(now, ends);
     }
 
-    pub fn on_refused(&mut self, group: &str, why: &str) {
-        self.note(Note::new("group", group, why));
+    /// So long ago, all running copies had what their source had.
+    pub fn on_synced(&mut self, now: Mono, age_ms: u64) {
+        self.periodic.on_synced(now, age_ms);
     }
 
-    fn note(&mut self, note: Note) {
-        if self.notes[1].len() < NOTES_MAX {
-            self.notes[1].insert(note);
+    /// The groups of one kind that wait, with their topics.
+    fn waiting(&self, is_share: bool) -> BTreeMap<Str, BTreeSet<TopicId>> {
+        let all =
+            self.wants.iter().filter(|(_, w)| w.is_share == is_share && w.copied < Some(w.since));
+        all.map(|(group, want)| (group.clone(), want.topics.clone())).collect()
+    }
+
+    /// The revision of a recent cut-over whose final offsets are not copied yet.
+    fn unfinished_cutover(&mut self, port: &Port, metadata: &Metadata, name: &str) -> Option<u64> {
+        if self.stopped.0 != metadata.mirrors().changed_at {
+            let all =
+                metadata.mirrored(name).filter(|(_, e)| e.phase == Phase::Stopped && e.is_watched);
+            let last = all.map(|(_, entry)| (entry.revision, entry.since_ms)).max();
+            self.stopped = (metadata.mirrors().changed_at, last);
         }
+        let (revision, since_ms) = self.stopped.1?;
+        let is_open = self.covered.as_ref().is_none_or(|covered| covered.from.0 <= revision);
+        (is_open && port.wall().abs_diff(since_ms) < port.timing.final_offsets_ms)
+            .then_some(revision)
     }
 
     /// Whether the current request must wait for a copy of this group's offsets that began after
     /// it arrived, and for their records. It does not wait for a source that is unreachable.
-    pub fn awaits(
-        &mut self,
-        env: &mut Env<'_, '_>,
-        mirror: &str,
-        group: &str,
-        asker: Asker,
-    ) -> bool {
-        let (now, interval_ms) = (env.now(), env.interval_ms(1));
+    pub fn awaits(&mut self, port: &mut Port, mirror: &str, demand: Demand<'_>) -> bool {
+        let Demand { group, topics, asker, held_since } = demand;
+        let (now, timing) = (port.now(), port.timing);
         if self.wants.len() >= WANTS_MAX && !self.wants.contains_key(group) {
             return true;
         }
         let want = self.wants.entry(group.into()).or_default();
-        let retried = want.refused.filter(|_| now.ms_since(want.asked) <= interval_ms.max(2000));
-        let since = retried.or(env.turn.request.held_since).unwrap_or(now);
+        let retried = want.refused.filter(|_| now.ms_since(want.asked) <= timing.client_retry_ms);
+        let since = retried.or(held_since).unwrap_or(now);
         (want.since, want.asked, want.refused) = (want.since.max(since), now, None);
+        want.topics.extend(topics.iter().copied());
         want.is_share = asker == Asker::ShareJoin;
         if want.copied >= Some(since) {
             return false;
         }
-        let is_down = self.failing_since.is_some_and(|at| now.ms_since(at) >= 2 * interval_ms);
-        if is_down || now.ms_since(since) >= 6 * interval_ms {
+        let is_down =
+            self.failing_since.is_some_and(|at| now.ms_since(at) >= timing.request_timeout_ms);
+        if is_down || now.ms_since(since) >= timing.offsets_wait_ms {
             let why = if is_down { "the source is unreachable" } else { "the copy lags" };
             let what = format!("the group {group:?} gets offsets that may be old, because {why}");
-            if self.warned.len() < NOTES_MAX && self.warned.insert(group.into()) {
-                env.warn(mirror, what);
+            if self.findings.on_stale(group, now, timing.stale_notice_ms) {
+                port.warn(mirror, what);
             }
             return false;
         }
         let is_last = asker != Asker::Fetch { is_last: false };
         want.refused = retried.or(is_last.then_some(since));
         if want.is_share && self.periodic.began < since {
-            self.next.1 = Offset(0);
+            (self.next.1, self.periodic.is_hurried) = (Offset(0), true);
         }
-        env.after_ms(0);
+        port.after_ms(0);
         true
     }
 
+    /// Returns what is to be stored.
     pub fn advance(
         &mut self,
-        env: &mut Env<'_, '_>,
+        port: &mut Port,
+        here: Holdings<'_>,
         source: &Source,
-        coordinators: &dyn Fn() -> Vec<i32>,
-        out: &mut Vec<CopiedGroup>,
-    ) {
+    ) -> Vec<CopiedGroup> {
+        let mut out = Vec::new();
         if source.mirror.without.offsets {
-            return;
+            *self = OffsetCopier::default();
+            return out;
         }
-        self.advance_urgent(env, source, out);
+        let cutover = self.unfinished_cutover(port, here.metadata, &source.name);
+        (self.periodic.cutover, self.urgent.cutover) = (cutover, cutover);
+        self.advance_urgent(port, here, source, &mut out);
         if self.running.is_none() {
-            self.begin_periodic(env, source, coordinators);
+            self.begin_periodic(port, here, source);
         }
         let first = out.len();
-        let outcome = self.periodic.advance(env, source, out);
+        let outcome = self.periodic.advance(port, here, source, &mut out);
         // An urgent round may have overtaken this one.
         let began = Some(self.periodic.began);
         let is_old =
             |one: &mut CopiedGroup| self.wants.get(&one.group).is_some_and(|w| w.copied >= began);
         out.extract_if(first.., is_old).for_each(drop);
-        let Some(outcome) = outcome else { return };
-        let mut covered = self.running.take().expect("a round has ended");
-        let loaded = coordinators();
-        covered.coordinators.retain(|index| loaded.contains(index));
-        let divisor = if outcome.is_complete { 1 } else { 5 };
-        self.next.0 = covered.began.after_ms(env.interval_ms(divisor)).max(env.after_interval(50));
-        if outcome.is_complete {
-            let shares = self.wants.values_mut().filter(|want| want.is_share);
-            shares.for_each(|want| want.copied = Some(covered.began));
-            self.covered = Some(covered);
+        if let Some(outcome) = outcome {
+            self.end_periodic(port, &(here.coordinators)(), outcome);
         }
-        self.on_outcome(self.periodic.began, outcome);
-        self.notes[0] = std::mem::take(&mut self.notes[1]);
+        out
     }
 
-    fn begin_periodic(
-        &mut self,
-        env: &mut Env<'_, '_>,
-        source: &Source,
-        coordinators: &dyn Fn() -> Vec<i32>,
-    ) {
-        let changed_at = env.replicas.metadata.mirrors().changed_at;
-        let soon = self.periodic.began.after_ms(env.interval_ms(10));
-        if !env.is_due(if self.next.1 == changed_at { self.next.0 } else { self.next.0.min(soon) })
+    fn begin_periodic(&mut self, port: &mut Port, here: Holdings<'_>, source: &Source) {
+        let changed_at = here.metadata.mirrors().changed_at;
+        let soon = self.periodic.began.after_ms(port.timing.retry_ms);
+        if !port.is_due(if self.next.1 == changed_at { self.next.0 } else { self.next.0.min(soon) })
         {
             return;
         }
-        self.next = (env.after_interval(5), changed_at);
-        let (began, from) = (env.now(), env.replicas.metadata.end());
-        let is_wanted =
-            env.replicas.metadata.mirrored(&source.name).any(|(_, e)| e.takes_offsets());
-        let coordinators = coordinators();
+        self.next = (port.after_ms(port.timing.offsets_retry_ms), changed_at);
+        let (began, from, shares) = (port.now(), here.metadata.end(), self.waiting(true));
+        let is_wanted = !shares.is_empty()
+            || here.metadata.mirrored(&source.name).any(|(_, e)| e.takes_offsets());
+        let coordinators = (here.coordinators)();
         if is_wanted && !coordinators.is_empty() {
-            self.periodic.begin_with_all(env, source, coordinators.clone());
+            self.periodic.begin_with_all(port, source, coordinators.clone(), shares);
             self.running = Some(Covered { began, from, coordinators });
+        } else {
+            self.findings.end_round(true);
         }
+    }
+
+    fn end_periodic(&mut self, port: &mut Port, loaded: &[i32], outcome: Outcome) {
+        let (timing, is_complete) = (port.timing, outcome.is_complete);
+        let mut covered = self.running.take().expect("a round has ended");
+        covered.coordinators.retain(|index| loaded.contains(index));
+        let period_ms = if is_complete { timing.refresh_ms } else { timing.offsets_retry_ms };
+        self.next.0 = covered.began.after_ms(period_ms).max(port.after_ms(timing.poll_ms));
+        if is_complete {
+            let shares = self.wants.values_mut().filter(|want| want.is_share);
+            shares.for_each(|want| want.copied = Some(covered.began));
+            if let Some(last) = self.covered.as_ref().filter(|_| outcome.is_held) {
+                covered.began = last.began;
+            }
+            self.covered = Some(covered);
+        }
+        self.on_outcome(self.periodic.began, outcome);
+        self.findings.end_round(is_complete);
     }
 
     fn advance_urgent(
         &mut self,
-        env: &mut Env<'_, '_>,
+        port: &mut Port,
+        here: Holdings<'_>,
         source: &Source,
         out: &mut Vec<CopiedGroup>,
     ) {
-        if let Some(mut outcome) = self.urgent.advance(env, source, out) {
+        if let Some(mut outcome) = self.urgent.advance(port, here, source, out) {
             for group in std::mem::take(&mut outcome.whole) {
                 if let Some(want) = self.wants.get_mut(&group) {
                     want.copied = Some(self.urgent.began);
                 }
             }
-            self.urgent_at = if outcome.is_complete { env.now() } else { env.after_interval(50) };
+            self.urgent_at =
+                if outcome.is_complete { port.now() } else { port.after_ms(port.timing.poll_ms) };
             self.on_outcome(self.urgent.began, outcome);
         }
-        if self.wants.is_empty() || !self.urgent.is_idle() || !env.is_due(self.urgent_at) {
+        if self.wants.is_empty() || !self.urgent.is_idle() || !port.is_due(self.urgent_at) {
             return;
         }
-        let (now, kept_ms) = (env.now(), env.interval_ms(1).max(2000));
+        let (now, kept_ms) = (port.now(), port.timing.client_retry_ms);
         let periodic = self.running.as_ref().map(|running| running.began);
         // The periodic round must know which groups have a newer copy.
         self.wants.retain(|_, want| {
             now.ms_since(want.asked) <= kept_ms || periodic.is_some() && want.copied >= periodic
         });
-        let waiting = self.wants.iter().filter(|(_, w)| !w.is_share && w.copied < Some(w.since));
-        let groups: Vec<Str> = waiting.map(|(group, _)| group.clone()).collect();
+        let groups = self.waiting(false);
         if !groups.is_empty() {
-            self.urgent.begin_with(env, source, groups);
+            self.urgent.begin_with(port, source, groups);
         }
     }
 
     fn on_outcome(&mut self, began: Mono, outcome: Outcome) {
         self.failing_since = self.failing_since.or(Some(began)).filter(|_| outcome.is_unreachable);
-        self.warned.retain(|_| outcome.is_unreachable);
-        outcome.notes.into_iter().for_each(|note| self.note(note));
+        outcome.notes.into_iter().for_each(|note| self.findings.add(note));
     }
 }

@@ -45,6 +45,38 @@ pub(crate) struct Timing {
     pub throttle_notice_ms: u64,
     /// A first copy may take so long, however short `delete.retention.ms` is.
     pub first_copy_ms: u64,
+    /// An older report of a node does not count.
+    pub report_expiry_ms: u64,
+    /// How long a new controller gives the nodes to report.
+    pub takeover_ms: u64,
+    /// The shortest interval at which a copy's progress is stored.
+    pub progress_min_ms: u64,
+    /// A cut-over needs a survey that has ended so recently.
+    pub survey_fresh_ms: u64,
+    /// How long a paused mirror tries its source for a command.
+    pub probe_ms: u64,
+    /// The pause after a request that the source has denied.
+    pub denied_retry_ms: u64,
+    /// How long Kafka's fenced logs must not have grown.
+    pub fence_rest_ms: u64,
+    /// How long a delayed request may bring a lifted fence back.
+    pub late_fence_ms: u64,
+    /// How long the source is watched after a cut-over.
+    pub watch_ms: u64,
+    /// How long a copy of offsets waits for the ends of the local logs.
+    pub ends_wait_ms: u64,
+    /// The interval of copies of offsets after an incomplete one.
+    pub offsets_retry_ms: u64,
+    /// How long a group that got old offsets is reported.
+    pub stale_notice_ms: u64,
+    /// The pause after the file of credentials has failed.
+    pub keyring_retry_ms: u64,
+    /// A client's retry within this time continues its wait.
+    pub client_retry_ms: u64,
+    /// How long after a cut-over the source's deletion of an offset may still be copied.
+    pub final_offsets_ms: u64,
+    /// How often the source is asked where the logs start that are not fetched.
+    pub log_start_ms: u64,
     /// After a failed fetch.
     pub reconnect: Backoff,
     /// While a partition's leader is unknown.
@@ -76,6 +108,23 @@ impl Timing {
             throttle_max_ms: ms(30_000),
             throttle_notice_ms: ms(5000),
             first_copy_ms: ms(60_000),
+            report_expiry_ms: ms(3000),
+            takeover_ms: ms(5000),
+            progress_min_ms: ms(5000),
+            survey_fresh_ms: ms(2500),
+            probe_ms: ms(30_000),
+            denied_retry_ms: ms(60_000),
+            fence_rest_ms: ms(1000),
+            late_fence_ms: ms(60_000),
+            watch_ms: ms(86_400_000),
+            ends_wait_ms: ms(1000),
+            offsets_retry_ms: ms(1000),
+            stale_notice_ms: ms(3_600_000),
+            keyring_retry_ms: ms(5000),
+            // Clients are not scaled.
+            client_retry_ms: ms(5000).max(2000),
+            final_offsets_ms: ms(20_000),
+            log_start_ms: ms(5000),
             reconnect: Backoff::new(ms(50), ms(1600)),
             relocate: Backoff::new(ms(50), ms(3200)),
             login: Backoff::new(ms(1000), ms(30_000)),

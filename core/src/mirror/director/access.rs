@@ -8,14 +8,13 @@ mod scope;
 #[cfg(test)]
 mod tests;
 
-use super::entries::put_each;
+use super::{Cluster, Proposals};
 use crate::acl::index::ByResource;
 use crate::acl::{Acl, Grant, Kind, Operation, Pattern};
 use crate::auth::Principal;
 use crate::base::mirror::{Note, Phase, from_tags};
 use crate::metadata::mirrors::MirrorChange;
-use crate::metadata::{Metadata, MetadataRecord};
-use crate::mirror::Env;
+use crate::metadata::{FeatureLevel, Metadata, MetadataRecord};
 use crate::mirror::port::Source;
 use crate::quota::{Amount, Entity, Limit, Name};
 use changes::Comparison;
@@ -82,6 +81,55 @@ impl Cleared {
     }
 }
 
+/// Changes of ACLs, and the topics that they clear.
+#[derive(Clone, Debug)]
+pub(super) struct Proposed {
+    added: BTreeSet<Acl>,
+    removed: BTreeSet<Acl>,
+    cleared: Cleared,
+}
+
+impl Proposed {
+    /// The topics, if the metadata have all the changes.
+    pub fn confirm(self, metadata: &Metadata) -> Option<Cleared> {
+        let is_there = |acl: &Acl| metadata.acls().contains(acl);
+        let is_complete = self.added.iter().all(is_there) && !self.removed.iter().any(is_there);
+        is_complete.then_some(self.cleared)
+    }
+}
+
+/// The ACLs that a new mirror would add for its `new_topics`, and its notes. A topic that would
+/// wait for its ACLs has a note of the kind `topic`.
+pub fn preview_acls(
+    patterns: &[String],
+    source: &[Acl],
+    local: &[Acl],
+    own_topics: &[String],
+    new_topics: &[String],
+    is_open_by_default: bool,
+    level: FeatureLevel,
+) -> (Vec<Acl>, Vec<Note>) {
+    let mut scope = Scope::new(patterns);
+    scope.foreign.0.extend(own_topics.iter().filter(|name| !name.starts_with("__")).cloned());
+    scope.copies.0.extend(new_topics.iter().cloned());
+    let (source, local) = (source.iter().cloned().collect(), local.iter().cloned().collect());
+    let mut all =
+        Comparison { scope, source, local, is_open_by_default, level, ..Comparison::default() };
+    let mut changes = all.changes();
+    let held =
+        changes.unprotected.into_iter().filter(|(topic, _)| all.scope.copies.0.contains(topic));
+    changes.notes.extend(held.map(|(topic, why)| Note::missing("topic", &topic, why)));
+    changes.notes.extend(note_open(&all, &changes.added));
+    (changes.added.into_iter().collect(), changes.notes)
+}
+
+fn note_open(all: &Comparison, added: &BTreeSet<Acl>) -> Option<Note> {
+    let guarding = all.is_open_by_default.then(|| ByResource::of(all.local.iter().chain(added)))?;
+    let is_open = |topic: &String| guarding.covering(&Pattern::topic(topic)).next().is_none();
+    let why = "some copies have none, so allow.everyone.if.no.acl.found opens them here";
+    all.scope.copies.0.iter().any(is_open).then(|| Note::warning("acl", "", why))
+}
+
 /// Why a survey has no ACLs of the source.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Unread {
@@ -93,7 +141,7 @@ pub(super) enum Unread {
 
 /// The new topics that can be copied without the source's ACLs.
 pub(super) fn clear_unread(
-    env: &Env<'_, '_>,
+    Cluster { metadata, config, .. }: Cluster<'_>,
     source: &Source,
     unread: Unread,
     new: &[String],
@@ -101,10 +149,10 @@ pub(super) fn clear_unread(
 ) -> Cleared {
     let are_needed =
         !(source.mirror.without.acls || unread == Unread::NoAuthorizer || new.is_empty());
-    let Some(authorizer) = env.local.config.authorizer.as_ref().filter(|_| are_needed) else {
+    let Some(authorizer) = config.authorizer.as_ref().filter(|_| are_needed) else {
         return Cleared(new.iter().cloned().collect());
     };
-    let metadata = env.controller.proposed();
+
     let copied = BTreeSet::from_iter(metadata.mirrors().acls.iter().map(|(_, acl)| acl));
     let local = Vec::from_iter(metadata.acls().iter());
     let local = ByResource::of(&local);
@@ -121,13 +169,13 @@ pub(super) fn clear_unread(
 }
 
 fn compare(
-    env: &Env<'_, '_>,
+    Cluster { metadata, config, .. }: Cluster<'_>,
     source: &Source,
     response: &DescribeAclsResponse,
     new: &[String],
     notes: &mut Vec<Note>,
 ) -> Comparison {
-    let (metadata, authorizer) = (env.controller.proposed(), env.local.config.authorizer.as_ref());
+    let authorizer = config.authorizer.as_ref();
     let owned = metadata.mirrors().acls.iter().filter(|(mirror, _)| *mirror == source.name);
     let mut all = Comparison {
         scope: Scope::new(&source.mirror.patterns),
@@ -157,19 +205,20 @@ fn compare(
 
 /// Proposes the ACLs of the mirror's topics, and of the `new` ones that it wants to create.
 pub(super) fn follow_acls(
-    env: &mut Env<'_, '_>,
+    cluster: Cluster<'_>,
+    out: &mut Proposals,
     source: &Source,
     response: &DescribeAclsResponse,
     new: &[String],
     notes: &mut Vec<Note>,
-) -> Option<Cleared> {
-    if source.mirror.without.acls || !is_copying(env.controller.proposed(), &source.name) {
+) -> Option<Proposed> {
+    let Cluster { metadata, config, .. } = cluster;
+    if source.mirror.without.acls || !is_copying(metadata, &source.name) {
         return None;
     }
-    let mut all = compare(env, source, response, new, notes);
+    let mut all = compare(cluster, source, response, new, notes);
     let mut changes = all.changes();
-    if env.local.config.authorizer.is_none() && !(changes.added.is_empty() && all.owned.is_empty())
-    {
+    if config.authorizer.is_none() && !(changes.added.is_empty() && all.owned.is_empty()) {
         let why = "they are stored but not enforced: set authorizer.class.name";
         notes.push(Note::new("acl", "", why));
         changes.unprotected.clear();
@@ -193,25 +242,21 @@ pub(super) fn follow_acls(
             records.push(owned(acl, false));
         }
     }
-    put_each(env, records);
-    let proposed = env.controller.proposed().acls();
-    let is_complete = changes.added.iter().all(|acl| proposed.contains(acl))
-        && !changes.removed.iter().any(|acl| proposed.contains(acl));
+    out.records.extend(records);
     let mut cleared = Cleared(new.iter().cloned().collect());
     for (topic, why) in changes.unprotected {
         if cleared.0.remove(&topic) {
-            notes.push(Note::new("topic", &topic, why));
+            notes.push(Note::missing("topic", &topic, why));
         }
     }
-    if all.is_open_by_default {
-        let guarding = ByResource::of(all.local.iter().chain(&changes.added));
-        let is_open = |topic: &String| guarding.covering(&Pattern::topic(topic)).next().is_none();
-        if all.scope.copies.0.iter().any(is_open) {
-            let why = "some copies have none, so allow.everyone.if.no.acl.found opens them here";
-            notes.push(Note::new("acl", "", why));
+    notes.extend(note_open(&all, &changes.added));
+    for topic in all.source.iter().filter_map(Acl::fenced_topic) {
+        if all.scope.copies.0.contains(topic) && !all.scope.fenced.contains(topic) {
+            let why = "the source denies all writes to it: another cluster may have taken it over";
+            notes.push(Note::warning("topic", topic, why));
         }
     }
-    is_complete.then_some(cleared)
+    Some(Proposed { added: changes.added, removed: changes.removed, cleared })
 }
 
 fn entity(entry: &EntryData) -> Option<Entity> {
@@ -257,12 +302,13 @@ fn wanted_quotas(
 }
 
 pub(super) fn follow_quotas(
-    env: &mut Env<'_, '_>,
+    metadata: &Metadata,
+    out: &mut Proposals,
     source: &Source,
     response: &DescribeClientQuotasResponse,
     notes: &mut Vec<Note>,
 ) {
-    let (metadata, name) = (env.controller.proposed(), &source.name);
+    let name = &source.name;
     if !is_copying(metadata, name) {
         return;
     }
@@ -295,16 +341,16 @@ pub(super) fn follow_quotas(
             None => records.push(owned),
         }
     }
-    put_each(env, records);
+    out.records.extend(records);
 }
 
 /// No broker reveals SCRAM credentials.
 pub(super) fn note_users(
-    env: &Env<'_, '_>,
+    metadata: &Metadata,
     response: &DescribeUserScramCredentialsResponse,
     notes: &mut Vec<Note>,
 ) {
-    let users = env.replicas.metadata.users();
+    let users = metadata.users();
     for result in response.results.iter().filter(|one| !users.contains_key(&*one.user)) {
         let why = "a SCRAM password cannot be copied: set it here with `sordini user`";
         notes.push(Note::new("user", &result.user, why));

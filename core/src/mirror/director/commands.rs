@@ -8,10 +8,9 @@ use crate::base::mirror::{CREDENTIALS_BYTES_MAX, MirrorCommand, MirrorReply, Pha
 use crate::metadata::draft::Admin;
 use crate::metadata::mirrors::{Mirror, MirrorChange, MirrorTopic};
 use crate::metadata::{Metadata, MetadataRecord};
-use crate::mirror::Env;
 use crate::mirror::keyring::Keyring;
+use crate::mirror::port::Port;
 use bytes::Bytes;
-use rand_core::Rng;
 use sordini_wire::error::ErrorCode;
 
 const MIRRORS_MAX: usize = 32;
@@ -26,25 +25,27 @@ type Changed = Result<Vec<String>, CommandError>;
 impl Director {
     pub(in crate::mirror) fn command(
         &mut self,
-        env: &mut Env<'_, '_>,
+        port: &mut Port,
+        admin: &mut Admin<'_>,
         keyring: &mut Keyring,
         command: MirrorCommand,
-        credentials: Option<Bytes>,
+        credentials: Option<(u64, Bytes)>,
     ) -> Result<MirrorReply, CommandError> {
         use MirrorCommand::*;
-        if credentials.as_ref().is_some_and(|bytes| bytes.len() > CREDENTIALS_BYTES_MAX) {
+        if credentials.as_ref().is_some_and(|(_, bytes)| bytes.len() > CREDENTIALS_BYTES_MAX) {
             return Err(
                 format!("the source's properties exceed {CREDENTIALS_BYTES_MAX} bytes").into()
             );
         }
         if let Some(name) = command.mirror().filter(|_| !matches!(command, Create { .. })) {
-            find(env.controller.proposed(), name).map_err(CommandError::not_found)?;
+            find(admin.metadata(), name).map_err(CommandError::not_found)?;
         }
-        let id = credentials.as_ref().map(|_| env.drafting.rng.next_u64());
+        let id = credentials.as_ref().map(|(id, _)| *id);
         let (name, changed) = match command {
             Stop { name, patterns, is_forced, timeout_ms, confirmed } => {
                 return Ok(self.stop(
-                    env,
+                    port,
+                    admin,
                     &name,
                     &patterns,
                     (is_forced, timeout_ms),
@@ -52,57 +53,50 @@ impl Director {
                 )?);
             }
             Fence { topics, by, attempt } => {
-                return Ok(env.propose(|admin| takeover::fence(admin, &topics, &by, attempt))?);
+                return Ok(takeover::fence(admin, &topics, &by, attempt)?);
             }
             Unfence { topics, by, attempt } => {
-                let topics =
-                    env.propose(|admin| takeover::unfence(admin, &topics, &by, attempt))?;
+                let topics = takeover::unfence(admin, &topics, &by, attempt)?;
                 return Ok(MirrorReply::Done { topics });
             }
             Create { name, source, throttle_bytes, without } => {
                 let new = (source.as_str(), throttle_bytes, without);
-                let changed = env.propose(|admin| create(admin, &name, new, id));
+                let changed = create(admin, &name, new, id);
                 (name, changed)
             }
             Update { name, source, throttle_bytes } => {
-                let changed = env.propose(|admin| update(admin, &name, source, throttle_bytes, id));
+                let changed = update(admin, &name, source, throttle_bytes, id);
                 (name, changed)
             }
             Omit { name, without } => {
-                let changed = env.propose(|admin| omit(admin, &name, without));
+                let changed = omit(admin, &name, without);
                 (name, changed)
             }
             AssumeOpen { name } => {
                 self.duties.entry(name).or_default().cutover.fencer.is_source_open = true;
                 return Ok(MirrorReply::Done { topics: Vec::new() });
             }
-            Delete { name } => (String::new(), env.propose(|admin| delete(admin, &name))),
+            Delete { name } => (String::new(), delete(admin, &name)),
             Start { name, patterns } => {
-                let changed = env.propose(|admin| start(admin, &name, patterns));
+                let changed = start(admin, &name, patterns);
                 (name, changed)
             }
-            Pause { name, patterns } => {
-                (String::new(), env.propose(|admin| pause(admin, &name, &patterns)))
-            }
+            Pause { name, patterns } => (String::new(), pause(admin, &name, &patterns)),
             Resume { name, patterns, skips } => {
-                let changed = env.propose(|admin| resume(admin, &name, &patterns, skips));
+                let changed = resume(admin, &name, &patterns, skips);
                 (name, changed)
             }
-            Release { name, patterns } => {
-                (String::new(), env.propose(|admin| release(admin, &name, &patterns)))
-            }
-            Adopt { name, topics } => {
-                (String::new(), Ok(env.propose(|admin| takeover::adopt(admin, &name, &topics))?))
-            }
+            Release { name, patterns } => (String::new(), release(admin, &name, &patterns)),
+            Adopt { name, topics } => (String::new(), Ok(takeover::adopt(admin, &name, &topics)?)),
         };
         let topics = changed?;
-        if let (Some(id), Some(properties)) = (id, credentials) {
+        if let Some((id, properties)) = credentials {
             keyring.add(id, &properties);
-            self.informed_at = Some(env.now());
+            self.informed_at = Some(port.now());
         }
         // What it knows of the source may be for other settings.
         if let Some(duty) = self.duties.get_mut(&name) {
-            duty.survey.restart(env.port);
+            duty.survey.restart(port);
         }
         Ok(MirrorReply::Done { topics })
     }
@@ -288,7 +282,11 @@ fn release(admin: &mut Admin<'_>, name: &str, patterns: &[String]) -> Changed {
     let mut mirror = find(admin.metadata(), name)?;
     mirror.patterns.retain(|pattern| !patterns.is_empty() && !patterns.contains(pattern));
     change_topics(admin, (name, mirror), patterns, |entry| {
-        (entry.phase == Phase::Stopped).then(|| MirrorTopic { is_watched: false, ..entry.clone() })
+        (entry.phase == Phase::Stopped).then(|| MirrorTopic {
+            is_watched: false,
+            strays: 0,
+            ..entry.clone()
+        })
     })
 }
 

@@ -1,10 +1,9 @@
-//! Proposes changes of mirrors and of their topics' entries.
+//! The records of mirrors and of their topics' entries.
 
 use crate::base::mirror::Phase;
 use crate::metadata::draft::Admin;
 use crate::metadata::mirrors::{Mirror, MirrorChange, MirrorTopic};
 use crate::metadata::{Metadata, MetadataRecord, TopicId};
-use crate::mirror::Env;
 
 const TOO_MUCH: &str = "the changes exceed one metadata batch: name fewer topics at a time";
 
@@ -24,35 +23,6 @@ pub(super) fn of_topic(topic: TopicId, entry: MirrorTopic) -> MetadataRecord {
 
 pub(super) fn of_mirror(name: &str, mirror: Mirror) -> MetadataRecord {
     MirrorChange::Mirror { name: name.into(), mirror: Some(mirror) }.into()
-}
-
-/// Replaces entries that the caller has just read, in as many batches as it takes.
-pub(super) fn replace(env: &mut Env<'_, '_>, changes: Vec<(TopicId, MirrorTopic)>) {
-    put_each(env, changes.into_iter().map(|(id, entry)| of_topic(id, entry)).collect());
-}
-
-/// Proposes records in as many batches as it takes.
-pub(super) fn put_each(env: &mut Env<'_, '_>, records: Vec<MetadataRecord>) {
-    let mut records = records.into_iter().peekable();
-    let mut fits = true;
-    while fits && records.peek().is_some() {
-        fits = env.propose(|admin| {
-            let from = admin.metadata().end();
-            while records.next_if(|record| put_all(admin, vec![record.clone()]).is_ok()).is_some() {
-            }
-            admin.metadata().end() > from
-        });
-    }
-}
-
-/// Changes a mirror, if that makes a difference.
-pub(super) fn change_mirror(env: &mut Env<'_, '_>, name: &str, change: impl FnOnce(&mut Mirror)) {
-    let Some(known) = env.controller.proposed().mirrors().mirrors.get(name) else { return };
-    let mut mirror = known.clone();
-    change(&mut mirror);
-    if mirror != *known {
-        put_each(env, vec![of_mirror(name, mirror)]);
-    }
 }
 
 /// The entry in another phase, which must be proposed next. Leaders must report again.

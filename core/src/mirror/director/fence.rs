@@ -6,10 +6,10 @@
 use super::access::{ALLOW, ANY_CODE, DENY, EVERYONE, LITERAL};
 use crate::acl::{ANY, Kind, Operation};
 use crate::base::mirror::{Fence, MirrorCommand, MirrorReply, Phase, from_tags, to_tags};
-use crate::metadata::TopicId;
-use crate::mirror::Env;
+use crate::metadata::mirrors::MirrorTopic;
+use crate::metadata::{Topic, TopicId};
 use crate::mirror::locator::Locator;
-use crate::mirror::port::{Lane, Line, Source, error_text};
+use crate::mirror::port::{Lane, Line, Port, Source, error_text};
 use crate::mirror::view::{self, Absence, View};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::Mono;
@@ -71,7 +71,7 @@ pub(super) struct Fencer {
     locator: Locator,
     /// When the next round for each of the two is due.
     due: [Mono; 2],
-    observed: Option<Observation>,
+    pub observed: Option<Observation>,
     pub problem: String,
     /// Why the source will not be fenced.
     pub refusal: Option<String>,
@@ -81,13 +81,20 @@ pub(super) struct Fencer {
     pub untouched: Option<u64>,
     /// Whether the operator has said that everyone may use the source's topics without ACLs.
     pub is_source_open: bool,
+    /// The topics whose first ACL has not locked the mirror out. So it is a super user, and cannot
+    /// tell whether consumers are locked out.
+    pub unopened: BTreeSet<TopicId>,
 }
 
 impl Fencer {
-    /// Takes its targets from the metadata.
-    pub fn aim(&mut self, env: &mut Env<'_, '_>, name: &str) {
+    /// Takes its targets from a mirror's topics.
+    pub fn aim<'a>(
+        &mut self,
+        port: &mut Port,
+        topics: impl Iterator<Item = (&'a Topic, &'a MirrorTopic)>,
+    ) {
         let (mut wanted, mut unwanted) = (Vec::new(), Vec::new());
-        for (topic, entry) in env.controller.proposed().mirrored(name) {
+        for (topic, entry) in topics {
             let list = match entry.phase {
                 Phase::Stopping | Phase::Sealing => &mut wanted,
                 Phase::Mirroring | Phase::Paused if entry.fence.is_own() => &mut unwanted,
@@ -102,12 +109,20 @@ impl Fencer {
         if matches!(self.step, Step::Commanding | Step::Creating) {
             self.untouched = None;
         }
-        self.line.abandon(env.port);
-        self.locator.abandon(env.port);
+        self.line.abandon(port);
+        self.locator.abandon(port);
         let Fencer { untouched, is_source_open, .. } = *self;
         let locator = std::mem::take(&mut self.locator);
-        *self =
-            Fencer { wanted, unwanted, untouched, is_source_open, locator, ..Fencer::default() };
+        let unopened = std::mem::take(&mut self.unopened);
+        *self = Fencer {
+            wanted,
+            unwanted,
+            untouched,
+            is_source_open,
+            unopened,
+            locator,
+            ..Fencer::default()
+        };
     }
 
     /// # Errors
@@ -129,29 +144,31 @@ impl Fencer {
     }
 
     /// Returns whether a round has ended.
-    pub fn advance(&mut self, env: &mut Env<'_, '_>, source: &Source) -> bool {
+    pub fn advance(&mut self, port: &mut Port, source: &Source) -> bool {
         loop {
             let next = match &mut self.step {
                 Step::Idle => {
-                    self.begin(env, source);
+                    self.begin(port, source);
                     return false;
                 }
                 Step::Locating => {
-                    self.locator.poll(env, source).map(|view| self.on_view(env, source, view?))
+                    self.locator.poll(port, source).map(|view| self.on_view(port, source, view?))
                 }
-                Step::Commanding => self.line.poll_one(env).map(|reply| self.on_reply(env, reply)),
+                Step::Commanding => {
+                    self.line.poll_one(port).map(|reply| self.on_reply(port, reply))
+                }
                 Step::Describing(view) => self
                     .line
-                    .poll_all(env)
+                    .poll_all(port)
                     .map(|all| (std::mem::take(view), all))
-                    .map(|(view, all)| self.on_acls(env, source, view, &all?)),
-                Step::Creating => self.line.poll_one(env).map(|reply| self.on_created(reply)),
-                Step::Deleting => self.line.poll_one(env).map(|reply| on_deleted(&reply?)),
+                    .map(|(view, all)| self.on_acls(port, source, view, &all?)),
+                Step::Creating => self.line.poll_one(port).map(|reply| self.on_created(reply)),
+                Step::Deleting => self.line.poll_one(port).map(|reply| on_deleted(&reply?)),
                 Step::Listing(view) => self
                     .line
-                    .poll_all(env)
+                    .poll_all(port)
                     .map(|all| (std::mem::take(view), all))
-                    .map(|(view, all)| self.on_ends(env, &view, &view::listed(all?))),
+                    .map(|(view, all)| self.on_ends(port, &view, &view::listed(all?))),
             };
             let Some(next) = next else { return false };
             match next {
@@ -167,24 +184,22 @@ impl Fencer {
                 }
             }
             let is_done = self.is_lifting && self.lifted.len() == self.unwanted.len();
-            let divisor = if is_done {
-                1
-            } else if self.is_lifting {
-                10
-            } else {
-                100
+            let pause_ms = match self.is_lifting {
+                true if is_done => port.timing.refresh_ms,
+                true => port.timing.retry_ms,
+                false => port.timing.debounce_ms,
             };
-            self.due[usize::from(self.is_lifting)] = env.after_interval(divisor);
+            self.due[usize::from(self.is_lifting)] = port.after_ms(pause_ms);
             self.step = Step::Idle;
             return true;
         }
     }
 
-    fn begin(&mut self, env: &mut Env<'_, '_>, source: &Source) {
+    fn begin(&mut self, port: &mut Port, source: &Source) {
         // They take turns.
         let mut is_due = |is_lifting: bool| {
             let targets = if is_lifting { &self.unwanted } else { &self.wanted };
-            !targets.is_empty() && env.is_due(self.due[usize::from(is_lifting)])
+            !targets.is_empty() && port.is_due(self.due[usize::from(is_lifting)])
         };
         let Some(is_lifting) =
             [!self.is_lifting, self.is_lifting].into_iter().find(|one| is_due(*one))
@@ -194,23 +209,18 @@ impl Fencer {
         self.is_lifting = is_lifting;
         let names =
             self.wanted.iter().filter(|_| !is_lifting).map(|one| one.name.clone()).collect();
-        self.locator.ask(env, source, LANE, Some(names));
+        self.locator.ask(port, source, LANE, Some(names));
         self.step = Step::Locating;
     }
 
-    fn on_view(
-        &mut self,
-        env: &mut Env<'_, '_>,
-        source: &Source,
-        view: View,
-    ) -> Result<Step, String> {
+    fn on_view(&mut self, port: &mut Port, source: &Source, view: View) -> Result<Step, String> {
         let has = |fence: fn(Fence) -> bool| self.targets().iter().any(|one| fence(one.fence));
         if has(|fence| fence == Fence::ReadOnly) {
-            self.command(env, source);
+            self.command(port, source);
             return Ok(Step::Commanding);
         }
         if !has(|fence| fence != Fence::Manual) {
-            return self.list(env, source, view);
+            return self.list(port, source, view);
         }
         let request = DescribeAclsRequest {
             resource_type_filter: Kind::Topic as i8,
@@ -223,7 +233,7 @@ impl Fencer {
             ..Default::default()
         };
         for address in view.brokers.values() {
-            self.line.send(env, source, LANE, address, &request);
+            self.line.send(port, source, LANE, address, &request);
         }
         if view.brokers.is_empty() {
             Err("the source lists no broker".into())
@@ -232,18 +242,19 @@ impl Fencer {
         }
     }
 
-    fn command(&mut self, env: &mut Env<'_, '_>, source: &Source) {
+    fn command(&mut self, port: &mut Port, source: &Source) {
         let topics = self.targets().iter().map(|one| one.name.clone()).collect();
         let attempt = self.targets().iter().map(|one| one.attempt).max().unwrap_or(0);
-        let by = env.replicas.metadata.cluster_id().unwrap_or_default().into();
+        let by = port.cluster_id.clone().unwrap_or_default();
         let command = match self.is_lifting {
             true => MirrorCommand::Unfence { topics, by, attempt },
             false => MirrorCommand::Fence { topics, by, attempt },
         };
-        let (timeout_ms, unknown_tags) = (env.interval_ms(1) as i32, to_tags(&command));
+        let (timeout_ms, unknown_tags) =
+            ((port.timing.request_timeout_ms / 2) as i32, to_tags(&command));
         let request = UpdateFeaturesRequest { timeout_ms, unknown_tags, ..Default::default() };
         let address = self.locator.address(source);
-        self.line.send(env, source, LANE, &address, &request);
+        self.line.send(port, source, LANE, &address, &request);
     }
 
     /// Ends the cut-over. The source has changed nothing for this request.
@@ -256,7 +267,7 @@ impl Fencer {
 
     fn on_reply(
         &mut self,
-        env: &Env<'_, '_>,
+        port: &Port,
         reply: Result<UpdateFeaturesResponse, String>,
     ) -> Result<Step, String> {
         let code = reply.as_ref().map(|response| ErrorCode(response.error_code));
@@ -284,7 +295,7 @@ impl Fencer {
                     .wanted
                     .iter()
                     .filter_map(|one| Some((one.id, found.remove(&one.source_id)?)));
-                self.observe(env, ends.collect(), 0);
+                self.observe(port, ends.collect(), 0);
             }
             _ => {
                 self.locator.distrust();
@@ -296,7 +307,7 @@ impl Fencer {
 
     fn on_acls(
         &mut self,
-        env: &mut Env<'_, '_>,
+        port: &mut Port,
         source: &Source,
         view: View,
         brokers: &[DescribeAclsResponse],
@@ -311,11 +322,17 @@ impl Fencer {
         let count =
             |name: &str, acl| brokers.iter().filter(|acls| acls.contains(&(name, acl))).count();
         let mut changes: Vec<(Str, (i8, i8))> = Vec::new();
-        for Target { name, source_id, fence, .. } in self.targets() {
+        let targets = if self.is_lifting { &self.unwanted } else { &self.wanted };
+        for Target { id, name, source_id, fence, .. } in targets {
             let denied = Absence::Error(ErrorCode::TOPIC_AUTHORIZATION_FAILED.0);
             let is_locked_out = view.topic(name, *source_id).is_err_and(|why| why == denied);
             let has_opening = *fence == Fence::FirstAcl
                 && (self.is_lifting || is_locked_out || self.is_source_open);
+            if *fence == Fence::FirstAcl && !has_opening && count(name, OPENING) == 0 {
+                self.unopened.insert(*id);
+            } else {
+                self.unopened.remove(id);
+            }
             for acl in [OPENING, FENCE].into_iter().filter(|acl| has_opening || *acl == FENCE) {
                 let wanted = if self.is_lifting { 0 } else { brokers.len() };
                 changes.extend((count(name, acl) != wanted).then(|| (name.as_str().into(), acl)));
@@ -323,10 +340,10 @@ impl Fencer {
         }
         let address = self.locator.address(source);
         match (self.is_lifting, changes.is_empty()) {
-            (false, true) => self.list(env, source, view),
+            (false, true) => self.list(port, source, view),
             (false, false) => {
                 self.observed = None;
-                self.line.send(env, source, LANE, &address, &creation(changes));
+                self.line.send(port, source, LANE, &address, &creation(changes));
                 Ok(Step::Creating)
             }
             (true, true) => {
@@ -334,7 +351,7 @@ impl Fencer {
                 Ok(Step::Idle)
             }
             (true, false) => {
-                self.line.send(env, source, LANE, &address, &deletion(changes));
+                self.line.send(port, source, LANE, &address, &deletion(changes));
                 Ok(Step::Deleting)
             }
         }
@@ -356,7 +373,7 @@ impl Fencer {
         }
     }
 
-    fn list(&mut self, env: &mut Env<'_, '_>, source: &Source, view: View) -> Result<Step, String> {
+    fn list(&mut self, port: &mut Port, source: &Source, view: View) -> Result<Step, String> {
         let mut topics = Vec::new();
         for Target { name, source_id, .. } in &self.wanted {
             let topic = view.topic(name, *source_id).map_err(|why| format!("{name}: {why}"))?;
@@ -369,16 +386,11 @@ impl Fencer {
             }
             topics.push((name.as_str(), topic));
         }
-        view::ask_for_ends(env, (source, LANE, &mut self.line), &view, topics.into_iter(), true);
+        view::ask_for_ends(port, (source, LANE, &mut self.line), &view, topics.into_iter(), true);
         Ok(Step::Listing(view))
     }
 
-    fn on_ends(
-        &mut self,
-        env: &Env<'_, '_>,
-        view: &View,
-        listed: &view::Listed,
-    ) -> Result<Step, String> {
+    fn on_ends(&mut self, port: &Port, view: &View, listed: &view::Listed) -> Result<Step, String> {
         let mut all = BTreeMap::new();
         for Target { id, name, .. } in &self.wanted {
             let end = |index: &i32| {
@@ -387,13 +399,13 @@ impl Fencer {
             };
             all.insert(*id, view.topics[name].leaders.keys().map(end).collect::<Result<_, _>>()?);
         }
-        self.observe(env, all, env.interval_ms(5));
+        self.observe(port, all, port.timing.fence_rest_ms);
         Ok(Step::Idle)
     }
 
-    fn observe(&mut self, env: &Env<'_, '_>, ends: BTreeMap<TopicId, Vec<u64>>, rest_ms: u64) {
+    fn observe(&mut self, port: &Port, ends: BTreeMap<TopicId, Vec<u64>>, rest_ms: u64) {
         let same = self.observed.as_ref().filter(|known| known.ends == ends);
-        let (since, at) = (same.map_or(env.now(), |known| known.since), self.line.sent);
+        let (since, at) = (same.map_or(port.now(), |known| known.since), self.line.sent);
         self.observed =
             Some(Observation { ends, since, at, has_rested: at.ms_since(since) >= rest_ms });
     }

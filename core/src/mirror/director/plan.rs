@@ -6,10 +6,12 @@ use super::reports::Summary;
 use super::selector::select;
 use super::{Director, lag_ms};
 use crate::base::mirror::{Fence, MirrorReply, Phase, PlannedTopic};
+use crate::metadata::draft::Admin;
 use crate::metadata::mirrors::MirrorTopic;
 use crate::metadata::{Metadata, Topic, TopicId};
-use crate::mirror::Env;
+use crate::mirror::port::Port;
 use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_mutant::mutant;
 
 /// A copy, and what its leaders say.
 struct Candidate<'a> {
@@ -20,7 +22,7 @@ struct Candidate<'a> {
 }
 
 /// Why a cut-over does not begin.
-enum Obstacle {
+pub(super) enum Obstacle {
     Refused(String),
     Pending(String),
 }
@@ -34,13 +36,14 @@ impl From<String> for Obstacle {
 impl Director {
     pub(super) fn stop(
         &mut self,
-        env: &mut Env<'_, '_>,
+        port: &Port,
+        admin: &mut Admin<'_>,
         name: &str,
         patterns: &[String],
         (is_forced, timeout_ms): (bool, u64),
         confirmed: &[String],
     ) -> Result<MirrorReply, String> {
-        let metadata = env.controller.proposed();
+        let metadata = admin.metadata();
         let mut mirror = find(metadata, name)?;
         let has_begun = |topic: &String| {
             metadata.mirror_topic(topic).is_some_and(|(_, entry)| {
@@ -51,7 +54,7 @@ impl Director {
         if !confirmed.is_empty() && confirmed.iter().all(has_begun) {
             return Ok(MirrorReply::Done { topics: confirmed.to_vec() });
         }
-        let plan = match self.plan(env, name, patterns, is_forced) {
+        let plan = match self.plan(port, metadata, name, patterns, is_forced) {
             Ok(plan) => plan,
             Err(Obstacle::Refused(why)) => return Err(why),
             Err(Obstacle::Pending(why)) => return Ok(MirrorReply::Pending { why }),
@@ -67,7 +70,7 @@ impl Director {
             let entry = &metadata.mirrors().topics[id];
             let phase = if is_forced { Phase::Forcing } else { Phase::Stopping };
             let mut new = in_phase(metadata, *id, entry, phase);
-            (new.attempt, new.since_ms, new.is_forced) = (attempt, env.wall(), is_forced);
+            (new.attempt, new.since_ms, new.is_forced) = (attempt, port.wall(), is_forced);
             if !is_forced {
                 (new.fence, new.is_lifted) = (planned.fence, false);
             }
@@ -79,21 +82,21 @@ impl Director {
         }
         mirror.stop_error.clear();
         records.push(of_mirror(name, mirror));
-        env.propose(|admin| put_all(admin, records))?;
+        put_all(admin, records)?;
         if is_untouched {
             self.duties.entry(name.into()).or_default().cutover.fencer.untouched = Some(attempt);
         }
         Ok(MirrorReply::Done { topics: confirmed.to_vec() })
     }
 
-    fn plan(
+    pub(super) fn plan(
         &mut self,
-        env: &Env<'_, '_>,
+        port: &Port,
+        metadata: &Metadata,
         name: &str,
         patterns: &[String],
         is_forced: bool,
     ) -> Result<BTreeMap<TopicId, PlannedTopic>, Obstacle> {
-        let metadata = env.controller.proposed();
         if !is_forced {
             let mut phases = metadata.mirrored(name).map(|(_, entry)| entry.phase);
             if phases.any(|phase| matches!(phase, Phase::Stopping | Phase::Sealing)) {
@@ -102,7 +105,7 @@ impl Director {
                 return Err(why.into());
             }
             let survey = &mut self.duties.entry(name.into()).or_default().survey;
-            if !survey.want_fresh(env) {
+            if !survey.want_fresh(port) {
                 return Err(match survey.problem.as_str() {
                     "" => Obstacle::Pending("reading the source's topics".into()),
                     why => format!("the source cannot be used: {why}. If it is lost, use --force")
@@ -113,8 +116,12 @@ impl Director {
         let mut plan = BTreeMap::new();
         for candidate in self.candidates(metadata, name, patterns)? {
             let Candidate { topic, entry, summary, is_related } = &candidate;
+            // Force fences nothing, so a healthy topic would take writes in both clusters.
+            if *is_related && mutant!(Y09, is_forced, false) {
+                continue;
+            }
             let is_known = summary.partitions >= topic.partitions.len() && summary.synced.is_some();
-            let stored_ms = lag_ms(self.synced.get(&topic.id), entry, env.turn.now);
+            let stored_ms = lag_ms(self.synced.get(&topic.id), entry, port.clock());
             let mut planned = PlannedTopic {
                 topic: topic.name.to_string(),
                 fence: Fence::None,
@@ -123,7 +130,7 @@ impl Director {
                 lag_ms: Some(if is_known { summary.lag_ms } else { stored_ms }),
             };
             if !is_forced {
-                check_ready(env, &candidate, is_known)?;
+                check_ready(port, &candidate, is_known)?;
                 planned.fence = match entry.fence {
                     own if own.is_own() => own,
                     _ => self.duties[name].survey.fence_for(&topic.name)?,
@@ -162,13 +169,9 @@ impl Director {
 }
 
 /// The pause lasts as long as the copy takes to catch up.
-fn check_ready(
-    env: &Env<'_, '_>,
-    candidate: &Candidate<'_>,
-    is_known: bool,
-) -> Result<(), Obstacle> {
+fn check_ready(port: &Port, candidate: &Candidate<'_>, is_known: bool) -> Result<(), Obstacle> {
     let Candidate { topic, entry, summary, .. } = candidate;
-    let (name, limit_ms) = (&topic.name, env.interval_ms(1));
+    let (name, limit_ms) = (&topic.name, port.timing.cutover_lag_max_ms);
     if let Some(failure) = entry.failures.first().or(summary.failures.first()) {
         return Err(format!("{name}-{} has failed: {failure}", failure.partition).into());
     }

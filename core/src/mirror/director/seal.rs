@@ -4,12 +4,11 @@
 //! elected. So each partition's replica set gets a new version after that phase. Once a quorum has
 //! it, no replica that lacks it can win an election (rule 3).
 
-use super::entries::put_each;
 use super::reports::Summary;
+use super::{Cluster, Proposals};
 use crate::base::mirror::Final;
 use crate::metadata::mirrors::MirrorTopic;
 use crate::metadata::{MetadataRecord, TopicId};
-use crate::mirror::Env;
 use sordini_mutant::mutant;
 use sordini_raft::consensus::Configuration;
 
@@ -18,17 +17,19 @@ use sordini_raft::consensus::Configuration;
 /// # Errors
 /// What it waits for.
 pub(super) fn seal(
-    env: &mut Env<'_, '_>,
+    cluster: Cluster<'_>,
+    out: &mut Proposals,
     id: TopicId,
     entry: &MirrorTopic,
     summary: &Summary,
 ) -> Result<Vec<Final>, String> {
-    let topic = env.controller.proposed().topic_by_id(id).ok_or("a topic was deleted")?;
+    let topic = cluster.metadata.topic_by_id(id).ok_or("a topic was deleted")?;
     let (mut finals, mut records, mut awaited) = (Vec::new(), Vec::new(), None);
     for (index, partition) in (0..).zip(&topic.partitions) {
         // A later partition was created after the phase began.
         let version = entry.versions.get(index as usize).copied().unwrap_or(0);
-        let is_known = |settled| !env.local.is_clustered() || mutant!(W05, settled > version, true);
+        let is_known =
+            |settled| cluster.config.members.is_empty() || mutant!(W05, settled > version, true);
         let why = match summary.rows.get(&index) {
             None => "has no leader here that has reported",
             Some((row, _)) if !is_known(row.settled) => {
@@ -52,6 +53,6 @@ pub(super) fn seal(
         };
         awaited.get_or_insert_with(|| format!("{}-{index} {why}", topic.name));
     }
-    put_each(env, records);
+    out.records.extend(records);
     awaited.map_or(Ok(finals), Err)
 }

@@ -1,27 +1,27 @@
 //! What `sordini mirror describe`, the console and the metrics show.
 
 use super::{Director, Duty, lag_ms};
-use crate::base::mirror::{MirrorOverview, MirrorStatus, Phase, TopicStatus};
-use crate::context::Local;
+use crate::base::mirror::{MirrorOverview, MirrorStatus, Note, Phase, TopicStatus};
 use crate::metadata::internal::OFFSETS_TOPIC;
 use crate::metadata::mirrors::{Mirror, MirrorTopic};
 use crate::metadata::{Metadata, Topic, TopicId};
-use crate::peers::Peers;
-use crate::replicas::Replicas;
+use crate::seam::NodeId;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::Now;
+
+/// The most missing topics that are named.
+const MISSING_MAX: usize = 1000;
+const UNOPENED: &str = "the fence is its first ACL on the source. If that has \
+                        allow.everyone.if.no.acl.found=true, its consumers there are locked out: \
+                        move them, or allow them Read there";
 
 impl Director {
     pub(in crate::mirror) fn overview(
         &self,
-        replicas: &Replicas,
-        local: &Local,
-        peers: &Peers,
+        metadata: &Metadata,
+        alive: &BTreeSet<NodeId>,
         now: Now,
     ) -> MirrorOverview {
-        let metadata: &Metadata = &replicas.metadata;
-        let alive = peers.nodes().filter(|node| peers.is_alive(*node));
-        let alive: BTreeSet<_> = alive.chain([local.me()]).collect();
         let mirrors = metadata.mirrors().mirrors.iter().map(|(name, mirror)| {
             let mut status = self.mirror_status(metadata, name, mirror, now);
             let is_informed = self.informed_at.is_some_and(|at| at <= now.mono);
@@ -54,7 +54,7 @@ impl Director {
         now: Now,
     ) -> MirrorStatus {
         let new = Duty::default();
-        let Duty { survey, cutover, watch } = self.duties.get(name).unwrap_or(&new);
+        let Duty { survey, cutover, watch, .. } = self.duties.get(name).unwrap_or(&new);
         let topics =
             metadata.mirrored(name).map(|(topic, entry)| self.topic_status(topic, entry, now));
         let mut topics: Vec<TopicStatus> = topics.collect();
@@ -84,6 +84,20 @@ impl Director {
             }
             notes.extend(report.not_copied.iter().cloned());
         }
+        let missing = survey.missing.remaining(metadata, name);
+        let named = missing.iter().take(MISSING_MAX);
+        notes.extend(named.map(|(topic, why)| Note::missing("topic", topic, *why)));
+        for topic in &mut topics {
+            // Nothing is known of the partitions that it lacks.
+            if missing.contains_key(&topic.topic.as_str()) {
+                topic.lag_ms = None;
+            }
+            if topic.phase == Phase::Stopped && cutover.fencer.unopened.contains(&TopicId(topic.id))
+            {
+                notes.insert(Note::warning("topic", &topic.topic, UNOPENED));
+            }
+        }
+        let is_surveyed = !mirror.is_paused || now.mono < survey.wanted_until;
         let is_covered = metadata
             .topic(OFFSETS_TOPIC)
             .is_some_and(|topic| topic.partitions.len() == copies.len());
@@ -104,7 +118,7 @@ impl Director {
             without: mirror.without,
             throttle_bytes: mirror.throttle_bytes,
             is_paused: mirror.is_paused,
-            problem: if mirror.is_paused && mirror.cluster_id.is_some() {
+            problem: if !is_surveyed && mirror.cluster_id.is_some() {
                 String::new()
             } else {
                 survey.problem.clone()
@@ -122,7 +136,7 @@ impl Director {
             pause_ms: mirror.pause_ms,
             topics,
             not_copied: notes.into_iter().collect(),
-            missing_topics: 0,
+            missing_topics: missing.len() as u32,
         }
     }
 

@@ -1,15 +1,15 @@
 //! This cluster as a source: another one fences its topics, and it may later copy them back.
 
 use super::commands::find;
-use super::entries::{self, in_phase, of_topic, put_all};
+use super::entries::{in_phase, of_topic, put_all};
 use super::reports::Reports;
 use super::seal::seal;
+use super::{Cluster, Proposals};
 use crate::base::mirror::{Fence, MirrorReply, Phase, TopicEnds};
 use crate::metadata::draft::Admin;
 use crate::metadata::mirrors::MirrorTopic;
 use crate::metadata::topics::check_name;
 use crate::metadata::{Metadata, Topic};
-use crate::mirror::Env;
 
 const CLUSTER_ID_BYTES_MAX: usize = 255;
 
@@ -113,18 +113,18 @@ pub(super) fn unfence(
 }
 
 /// Stores the final offsets of fenced topics, once their transactions have ended.
-pub(super) fn finish_fences(env: &mut Env<'_, '_>, reports: &Reports) {
-    let all = env.controller.proposed().mirrors().topics.iter();
+pub(super) fn finish_fences(cluster: Cluster<'_>, out: &mut Proposals, reports: &Reports) {
+    let all = cluster.metadata.mirrors().topics.iter();
     let open = all.filter(|(_, entry)| entry.is_being_fenced());
     let mut changes = Vec::new();
-    for (id, entry) in open.map(|(id, entry)| (*id, entry.clone())).collect::<Vec<_>>() {
-        if let Ok(finals) = seal(env, id, &entry, &reports.of_topic(id, &entry))
+    for (id, entry) in open.map(|(id, entry)| (*id, entry.clone())) {
+        if let Ok(finals) = seal(cluster, out, id, &entry, &reports.of_topic(id, &entry))
             && finals.iter().all(|state| state.aborted == 0)
         {
             changes.push((id, MirrorTopic { finals, versions: Vec::new(), ..entry }));
         }
     }
-    entries::replace(env, changes);
+    out.replace(changes);
 }
 
 /// Makes fenced topics copies of the cluster that has taken them over.

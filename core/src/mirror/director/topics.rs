@@ -9,11 +9,11 @@ use crate::metadata::internal::OFFSETS_TOPIC;
 use crate::metadata::mirrors::{MirrorTopic, is_local_key};
 use crate::metadata::settings::Settings;
 use crate::metadata::topics::{Size, TopicError};
-use crate::metadata::{MetadataRecord, Resource, TopicId};
-use crate::mirror::Env;
+use crate::metadata::{Metadata, MetadataRecord, Resource, TopicId};
 use crate::mirror::port::{Source, error_text};
-use crate::mirror::view::View;
+use crate::mirror::view::{NO_ID, View};
 use sordini_btree::BTreeMap;
+use sordini_mutant::mutant;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_configs::{DescribeConfigsResponse, DescribeConfigsResult};
 
@@ -32,25 +32,29 @@ const NO_CONFIGS: &str = "the source has returned none of its configs";
 pub(super) struct Wanted {
     pub name: String,
     id: [u8; 16],
-    partitions: usize,
+    pub partitions: usize,
     /// Whether it or some of its partitions do not exist here.
     pub is_lacking: bool,
 }
 
 /// The topics to follow, by name.
 pub(super) fn wanted(
-    env: &Env<'_, '_>,
+    metadata: &Metadata,
     source: &Source,
     view: &View,
     notes: &mut Vec<Note>,
 ) -> Result<Vec<Wanted>, String> {
-    let (metadata, mirror) = (env.controller.proposed(), &source.mirror);
-    let is_open = !mirror.is_paused && !mirror.patterns.is_empty();
+    let mirror = &source.mirror;
+    // After the last cut-over, the source's new topics are of no concern.
+    let has_copies = || metadata.mirrored(&source.name).any(|(_, entry)| entry.phase.is_copy());
+    let is_open = !mirror.patterns.is_empty() && (!mirror.is_paused || has_copies());
     let (mut selector, mut wanted) = (Selector::new(&mirror.patterns)?, Vec::new());
-    for (name, found) in view.topics.iter().filter(|(_, found)| found.error == 0) {
+    for (name, found) in &view.topics {
         let (id, partitions) = (found.id, found.leaders.len());
         let is_lacking = match metadata.mirror_topic(name).filter(|(_, e)| e.is_of(&source.name)) {
-            Some((topic, entry)) if entry.phase.is_fetched() && entry.source_id == id => {
+            Some((topic, entry))
+                if entry.phase.is_fetched() && view.topic(name, entry.source_id).is_ok() =>
+            {
                 topic.partitions.len() < partitions
             }
             Some(_) => continue,
@@ -72,7 +76,16 @@ pub(super) fn wanted(
                     }
                     _ => "a topic of this name exists here: delete it to have it copied",
                 };
-                notes.push(Note::new("topic", name, why));
+                notes.push(Note::missing("topic", name, why));
+                continue;
+            }
+            None if mirror.is_paused => {
+                notes.push(Note::missing("topic", name, "the mirror is paused: resume it"));
+                continue;
+            }
+            None if found.error != 0 => {
+                let why = format!("the source says: {}", error_text(found.error));
+                notes.push(Note::missing("topic", name, why));
                 continue;
             }
             None => true,
@@ -82,22 +95,33 @@ pub(super) fn wanted(
     Ok(wanted)
 }
 
-/// Proposes what is lacking or differs. Returns whether another survey would create more, given
-/// whether some topics were left out of this one.
-pub(super) fn follow(
-    env: &mut Env<'_, '_>,
-    source: &Source,
-    wanted: Vec<Wanted>,
-    configs: &DescribeConfigsResponse,
-    notes: &mut Vec<Note>,
-    is_partial: bool,
-) -> bool {
-    let configs: BTreeMap<&str, _> =
-        configs.results.iter().map(|one| (&*one.resource_name, one)).collect();
-    let is_open =
-        env.controller.proposed().mirrors().mirrors.get(&source.name).is_some_and(|m| !m.is_paused);
-    env.propose(|admin| {
-        let (mut has_more, from) = (is_partial, admin.metadata().end());
+/// The decision to have these topics here as the source has them.
+#[derive(Debug)]
+pub(crate) struct Follow {
+    pub(super) mirror: String,
+    pub(super) wanted: Vec<Wanted>,
+    pub(super) configs: DescribeConfigsResponse,
+}
+
+/// What has come of it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Followed {
+    pub(super) mirror: String,
+    pub(super) notes: Vec<Note>,
+    pub(super) has_created: bool,
+    /// Whether some topics did not fit the batch.
+    pub(super) has_more: bool,
+}
+
+impl Follow {
+    /// Proposes what is lacking or differs.
+    pub fn apply(self, admin: &mut Admin<'_>) -> Followed {
+        let Follow { mirror, wanted, configs } = self;
+        let configs: BTreeMap<&str, _> =
+            configs.results.iter().map(|one| (&*one.resource_name, one)).collect();
+        let known = &admin.metadata().mirrors().mirrors[&mirror];
+        let (is_open, without) = (!known.is_paused, known.without);
+        let (mut notes, mut has_more, from) = (Vec::new(), false, admin.metadata().end());
         for topic in &wanted {
             let Some(configs) = configs.get(topic.name.as_str()) else {
                 notes.push(Note::new("topic", &topic.name, NO_CONFIGS));
@@ -108,9 +132,9 @@ pub(super) fn follow(
                 continue;
             }
             let done = match admin.metadata().topic(&topic.name) {
-                None if is_open => create(admin, &source.name, topic, configs, notes),
+                None if is_open => create(admin, &mirror, topic, configs, &mut notes),
                 None => Ok(()),
-                Some(_) => update(admin, &source.name, topic, configs, notes),
+                Some(_) => update(admin, &mirror, topic, configs, &mut notes),
             };
             match done {
                 Ok(()) => {}
@@ -122,14 +146,13 @@ pub(super) fn follow(
                 Err(why) => notes.push(Note::new("topic", &topic.name, why.to_string())),
             }
         }
-        // Coordinators copy offsets before any client has asked for one.
-        let lacks_offsets =
-            !source.mirror.without.offsets && admin.metadata().topic(OFFSETS_TOPIC).is_none();
-        if lacks_offsets && admin.create_internal_topic(OFFSETS_TOPIC).is_err() {
-            has_more = true;
+        let has_created = admin.draft.logs_created() > 0;
+        // Coordinators copy offsets before any client has asked for one. A review retries this.
+        if !without.offsets && admin.metadata().topic(OFFSETS_TOPIC).is_none() {
+            _ = admin.create_internal_topic(OFFSETS_TOPIC);
         }
-        has_more && admin.metadata().end() > from
-    })
+        Followed { mirror, notes, has_created, has_more }
+    }
 }
 
 fn create(
@@ -184,7 +207,9 @@ fn update(
     notes: &mut Vec<Note>,
 ) -> Result<(), TopicError> {
     let known = admin.metadata().mirror_topic(&wanted.name).filter(|(_, entry)| {
-        entry.is_of(mirror) && entry.phase.is_fetched() && entry.source_id == wanted.id
+        entry.is_of(mirror)
+            && entry.phase.is_fetched()
+            && (entry.source_id == wanted.id || [entry.source_id, wanted.id].contains(&NO_ID))
     });
     let Some((topic, _)) = known else { return Ok(()) };
     if topic.partitions.len() < wanted.partitions {
@@ -227,8 +252,17 @@ fn settings(
     let mut set = old.clone();
     set.retain(|key, _| is_local_key(key));
     let nothing = Settings::new();
+    // These decide which records a copy keeps, so a later default here must not change them.
+    let policy = configs.configs.iter().find(|config| &*config.name == "cleanup.policy");
+    let is_table =
+        policy.and_then(|one| one.value.as_deref()).is_some_and(|p| p.contains("compact"));
+    let is_pinned = |key: &str| {
+        key == "cleanup.policy"
+            || is_table && ["delete.retention.ms", "min.compaction.lag.ms"].contains(&key)
+    };
     for config in &configs.configs {
         let (key, is_set) = (&*config.name, config.config_source == SET_ON_TOPIC);
+        let is_set = is_set || is_pinned(key);
         let Some(value) = config.value.as_deref() else { continue };
         let row = table::topic(key).filter(|_| !is_local_key(key));
         let Some(row) = row else {
@@ -241,7 +275,7 @@ fn settings(
         };
         let default = admin.lookup().topic(row, &nothing).0;
         match row.parse(value) {
-            _ if !is_set && value == default => {}
+            _ if !is_set && mutant!(Y10, value == default, true) => {}
             Ok(parsed) if !is_set && row.parse(&default).as_ref() == Ok(&parsed) => {}
             Ok(_) => _ = set.insert(key.into(), value.into()),
             Err(why) => notes.push(Note::new("config", topic, why.to_string())),

@@ -1,12 +1,11 @@
 //! Looks for records that reach the source after a cut-over. They exist only there.
 
-use super::entries;
+use super::Proposals;
 use crate::base::mirror::Phase;
-use crate::metadata::TopicId;
 use crate::metadata::mirrors::MirrorTopic;
-use crate::mirror::Env;
+use crate::metadata::{Metadata, TopicId};
 use crate::mirror::locator::Locator;
-use crate::mirror::port::{Lane, Line, Source};
+use crate::mirror::port::{Lane, Line, Port, Source};
 use crate::mirror::view::{self, Absence, Listed, View};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::Mono;
@@ -15,8 +14,6 @@ use sordini_wire::error::ErrorCode;
 use sordini_wire::message::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use sordini_wire::primitive::Uuid;
 
-/// How long the source is watched, in intervals: a day.
-const INTERVALS: u64 = 17_280;
 /// The most partitions that are read at a time, and how much of each, in bytes.
 const READS_MAX: usize = 8;
 const READ_BYTES: i32 = 64 << 10;
@@ -44,36 +41,44 @@ pub(super) struct Watch {
     pub unchecked: BTreeSet<TopicId>,
 }
 
-fn watched(env: &Env<'_, '_>, source: &Source) -> Vec<(TopicId, String, MirrorTopic)> {
-    let all = env.controller.proposed().mirrored(&source.name);
+fn watched(metadata: &Metadata, source: &Source) -> Vec<(TopicId, String, MirrorTopic)> {
+    let all = metadata.mirrored(&source.name);
     let stopped = all.filter(|(_, entry)| entry.phase == Phase::Stopped && entry.is_watched);
     stopped.map(|(topic, entry)| (topic.id, topic.name.to_string(), entry.clone())).collect()
 }
 
 impl Watch {
-    pub fn advance(&mut self, env: &mut Env<'_, '_>, source: &Source) {
+    pub fn advance(
+        &mut self,
+        port: &mut Port,
+        metadata: &Metadata,
+        out: &mut Proposals,
+        source: &Source,
+    ) {
         let next = match &mut self.step {
-            Step::Idle if env.is_due(self.due) => Some(self.begin(env, source)),
+            Step::Idle if port.is_due(self.due) => Some(self.begin(port, metadata, out, source)),
             Step::Idle => None,
-            Step::Locating => self.locator.poll(env, source).map(|view| match view {
-                Ok(view) => self.list(env, source, view),
+            Step::Locating => self.locator.poll(port, source).map(|view| match view {
+                Ok(view) => self.list(port, metadata, source, view),
                 Err(_) => {
-                    self.unchecked = watched(env, source).iter().map(|(id, ..)| *id).collect();
+                    self.unchecked = watched(metadata, source).iter().map(|(id, ..)| *id).collect();
                     Step::Idle
                 }
             }),
             Step::Listing(view) => {
-                self.line.poll(env).map(|all| (std::mem::take(view), all)).map(|(view, all)| {
+                self.line.poll(port).map(|all| (std::mem::take(view), all)).map(|(view, all)| {
                     let listed =
                         view::listed(all.into_iter().filter_map(|reply| reply.result.ok()));
-                    self.on_ends(env, source, &view, &listed)
+                    self.on_ends(port, metadata, out, source, &view, &listed)
                 })
             }
             Step::Reading(read) => {
-                self.line.poll(env).map(|all| (std::mem::take(read), all)).map(|(read, all)| {
+                self.line.poll(port).map(|all| (std::mem::take(read), all)).map(|(read, all)| {
                     for (one, reply) in read.into_iter().zip(all) {
                         match reply.result {
-                            Ok(response) => self.on_records(env, source, one, response),
+                            Ok(response) => {
+                                self.on_records(port, metadata, out, source, one, response)
+                            }
                             Err(_) => _ = self.unchecked.insert(one.0),
                         }
                     }
@@ -84,49 +89,55 @@ impl Watch {
         if let Some(step) = next {
             self.step = step;
             // A step may have had nothing to ask.
-            env.after_ms(0);
+            port.after_ms(0);
         }
     }
 
-    fn begin(&mut self, env: &mut Env<'_, '_>, source: &Source) -> Step {
-        self.due = env.after_interval(1);
+    fn begin(
+        &mut self,
+        port: &mut Port,
+        metadata: &Metadata,
+        out: &mut Proposals,
+        source: &Source,
+    ) -> Step {
+        self.due = port.after_ms(port.timing.refresh_ms);
         let (mut names, mut ended) = (Vec::new(), Vec::new());
-        for (id, name, entry) in watched(env, source) {
-            match env.wall().saturating_sub(entry.since_ms)
-                < (INTERVALS * env.interval_ms(1)) as i64
-            {
+        for (id, name, entry) in watched(metadata, source) {
+            match port.wall().saturating_sub(entry.since_ms) < port.timing.watch_ms as i64 {
                 true => names.push(name),
                 false => ended.push((id, MirrorTopic { is_watched: false, ..entry })),
             }
         }
-        entries::replace(env, ended);
+        out.replace(ended);
         if names.is_empty() {
             self.cleared.clear();
             return Step::Idle;
         }
-        self.locator.ask(env, source, Lane::Watch, Some(names));
+        self.locator.ask(port, source, Lane::Watch, Some(names));
         Step::Locating
     }
 
-    fn list(&mut self, env: &mut Env<'_, '_>, source: &Source, view: View) -> Step {
-        let all = watched(env, source);
+    fn list(&mut self, port: &mut Port, metadata: &Metadata, source: &Source, view: View) -> Step {
+        let all = watched(metadata, source);
         let topics = all.iter().filter_map(|(_, name, entry)| {
             Some((name.as_str(), view.topic(name, entry.source_id).ok()?))
         });
-        view::ask_for_ends(env, (source, Lane::Watch, &mut self.line), &view, topics, false);
+        view::ask_for_ends(port, (source, Lane::Watch, &mut self.line), &view, topics, false);
         Step::Listing(view)
     }
 
     fn on_ends(
         &mut self,
-        env: &mut Env<'_, '_>,
+        port: &mut Port,
+        metadata: &Metadata,
+        out: &mut Proposals,
         source: &Source,
         view: &View,
         listed: &Listed,
     ) -> Step {
         let (mut read, mut changes) = (Vec::new(), Vec::new());
         self.unchecked.clear();
-        for (id, name, entry) in watched(env, source) {
+        for (id, name, entry) in watched(metadata, source) {
             let found = view.topic(&name, entry.source_id);
             let is_checked = match found {
                 Ok(topic) => topic.leaders.keys().all(|index| {
@@ -156,24 +167,24 @@ impl Watch {
                     .leader(topic, index)
                     .filter(|_| end_of(index) > from && read.len() < READS_MAX);
                 if let Some((address, _)) = leader {
-                    self.line.send(
-                        env,
-                        source,
-                        Lane::Watch,
-                        address,
-                        &fetch(entry.source_id, index, from),
-                    );
+                    let request = fetch(&name, topic.id, index, from);
+                    match topic.id {
+                        view::NO_ID => self.line.send(port, source, Lane::Watch, address, &request),
+                        _ => self.line.fetch_by_id(port, source, Lane::Watch, address, &request),
+                    }
                     read.push((id, index, gained));
                 }
             }
         }
-        entries::replace(env, changes);
+        out.replace(changes);
         Step::Reading(read)
     }
 
     fn on_records(
         &mut self,
-        env: &mut Env<'_, '_>,
+        port: &mut Port,
+        metadata: &Metadata,
+        out: &mut Proposals,
         source: &Source,
         (id, index, gained): (TopicId, i32, u64),
         response: FetchResponse,
@@ -183,12 +194,9 @@ impl Watch {
             self.unchecked.insert(id);
             return;
         };
-        let metadata = env.controller.proposed();
-        let entry = metadata
-            .mirrors()
-            .topics
-            .get(&id)
-            .filter(|entry| entry.is_of(&source.name) && entry.strays == 0);
+
+        let entry =
+            out.entry(metadata, id).filter(|entry| entry.is_of(&source.name) && entry.strays == 0);
         let (Some(entry), Some(topic)) = (entry, metadata.topic_by_id(id)) else { return };
         let end = entry.finals.get(index as usize).map_or(0, |state| state.end);
         let records = data.records.and_then(|all| all.contiguous()).unwrap_or_default();
@@ -204,8 +212,8 @@ impl Watch {
                 topic.name
             );
             let changed = vec![(id, MirrorTopic { strays: gained, ..entry.clone() })];
-            env.warn(&source.name, what);
-            entries::replace(env, changed);
+            port.warn(&source.name, what);
+            out.replace(changed);
         } else if let Some(last) = batches.last() {
             self.cleared.insert((id, index), last.next_offset().max(0) as u64);
         } else {
@@ -214,10 +222,15 @@ impl Watch {
     }
 }
 
-fn fetch(topic: [u8; 16], partition: i32, offset: u64) -> FetchRequest {
+fn fetch(name: &str, id: [u8; 16], partition: i32, offset: u64) -> FetchRequest {
     let (fetch_offset, partition_max_bytes) = (offset as i64, READ_BYTES);
     let partitions =
         vec![FetchPartition { partition, fetch_offset, partition_max_bytes, ..Default::default() }];
-    let topics = vec![FetchTopic { topic_id: Uuid(topic), partitions, ..Default::default() }];
+    let topics = vec![FetchTopic {
+        topic: name.into(),
+        topic_id: Uuid(id),
+        partitions,
+        ..Default::default()
+    }];
     FetchRequest { max_bytes: READ_BYTES, topics, ..Default::default() }
 }

@@ -1,19 +1,21 @@
 //! One copy of group offsets: finds the groups' coordinators at the source, reads their offsets,
 //! and limits those to the records that are committed here.
 
-use super::CopiedGroup;
-use crate::base::mirror::Note;
+use super::listing::Listing;
+use super::{CopiedGroup, Holdings};
 use crate::base::mirror::messages::{CopiedEnd, MirrorMessage};
+use crate::base::mirror::{Note, Phase};
+use crate::base::store_status::Tagged;
 use crate::group::copied::Copied;
 use crate::group::offsets::Commit;
-use crate::metadata::TopicId;
 use crate::metadata::internal::{OFFSETS_TOPIC, partition_of};
-use crate::mirror::Env;
+use crate::metadata::mirrors::MirrorTopic;
+use crate::metadata::{FeatureLevel, Metadata, TopicId};
 use crate::mirror::locator::Locator;
-use crate::mirror::port::{Lane, Line, Source, error_text};
+use crate::mirror::port::{Lane, Line, Port, Source, error_text, is_unsupported};
 use crate::mirror::view::{self, Absence, View};
 use sordini_btree::{BTreeMap, BTreeSet};
-use sordini_log::{LogId, Mono, Room};
+use sordini_log::{LogId, Mono};
 use sordini_mutant::mutant;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_share_group_offsets as share;
@@ -25,6 +27,13 @@ use sordini_wire::primitive::Str;
 
 /// The most groups in a request, and that are stored in one turn.
 const GROUPS_MAX: usize = 200;
+/// The position in a partition for which the source has no offset any more.
+const GONE: i64 = -1;
+const OFFLINE: &str = "a partition of the source's __consumer_offsets has no available leader";
+const UNKNOWN: &str = "those of an offline coordinator would go unnoticed: grant the mirror's \
+                       principal Describe on the source's __consumer_offsets";
+const HELD: &str = "their offsets do not advance while a copy lags, which may have their output. \
+                    A paused copy does not count";
 
 /// Groups by the address of their coordinator.
 type Placed = BTreeMap<String, Vec<Str>>;
@@ -35,8 +44,9 @@ enum Step {
     Idle,
     /// For the groups of these local coordinators.
     Locating(Vec<i32>),
-    Listing(Vec<i32>, Vec<String>),
-    Finding,
+    Listing(Vec<i32>, View),
+    /// With the groups and the share groups whose coordinators are known.
+    Finding(Placed, Placed),
     /// Share groups are next.
     Fetching(Placed),
     FetchingStarts,
@@ -44,6 +54,8 @@ enum Step {
     Checking,
     /// When the leaders here are asked again, and until when.
     Clamping(Mono, Mono),
+    /// Until when it waits for all copies to catch up.
+    Holding(Mono),
     Storing,
 }
 
@@ -54,6 +66,8 @@ struct Position {
     log: LogId,
     offset: i64,
     metadata: Str,
+    /// False if it is needed now: its group is moving, or its topic has moved.
+    may_be_held: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -71,6 +85,8 @@ pub(super) struct Outcome {
     /// Whether it has missed no group.
     pub is_complete: bool,
     pub is_unreachable: bool,
+    /// Whether offsets were kept from advancing.
+    pub is_held: bool,
     /// The groups whose offsets are all stored as the source has them.
     pub whole: Vec<Str>,
     pub notes: Vec<Note>,
@@ -80,6 +96,17 @@ pub(super) struct Outcome {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Round {
     pub began: Mono,
+    /// The revision of a cut-over that waits for its final offsets.
+    pub cutover: Option<u64>,
+    /// Whether a share group waits for its end.
+    pub is_hurried: bool,
+    /// The groups that wait, with their topics.
+    waiting: BTreeMap<Str, BTreeSet<TopicId>>,
+    /// Whether all running copies have caught up with `read_at`.
+    is_synced: bool,
+    listing: Listing,
+    /// Until when the source is not asked for `__consumer_offsets`, since it has denied that.
+    denied_until: Mono,
     /// Whether it waits for the records of its offsets, and for open transactions' offsets.
     is_urgent: bool,
     step: Step,
@@ -113,20 +140,40 @@ impl Round {
     /// Copies all groups of these partitions of `__consumer_offsets`.
     pub fn begin_with_all(
         &mut self,
-        env: &mut Env<'_, '_>,
+        port: &mut Port,
         source: &Source,
         coordinators: Vec<i32>,
+        shares: BTreeMap<Str, BTreeSet<TopicId>>,
     ) {
-        self.begin(env.now(), false, Step::Locating(coordinators));
-        self.locator.ask(env, source, Lane::Offsets, Some(Vec::new()));
+        self.begin(port.now(), false, Step::Locating(coordinators));
+        (self.is_hurried, self.waiting) = (!shares.is_empty(), shares);
+        let topic = (self.denied_until <= port.now()).then(|| OFFSETS_TOPIC.to_owned());
+        self.locator.ask(port, source, Lane::Offsets, Some(Vec::from_iter(topic)));
     }
 
     /// Copies these groups.
-    pub fn begin_with(&mut self, env: &mut Env<'_, '_>, source: &Source, groups: Vec<Str>) {
-        self.begin(env.now(), true, Step::Finding);
-        let request = FindCoordinatorRequest { coordinator_keys: groups, ..Default::default() };
+    pub fn begin_with(
+        &mut self,
+        port: &mut Port,
+        source: &Source,
+        groups: BTreeMap<Str, BTreeSet<TopicId>>,
+    ) {
+        self.begin(port.now(), true, Step::Finding(Placed::new(), Placed::new()));
+        self.find(port, source, &Vec::from_iter(groups.keys().cloned()));
+        self.waiting = groups;
+    }
+
+    fn find(&mut self, port: &mut Port, source: &Source, groups: &[Str]) {
         let address = self.locator.address(source);
-        self.line.send(env, source, Lane::FirstOffsets, &address, &request);
+        for some in groups.chunks(GROUPS_MAX) {
+            let request =
+                FindCoordinatorRequest { coordinator_keys: some.to_vec(), ..Default::default() };
+            self.line.send(port, source, self.lane(), &address, &request);
+        }
+    }
+
+    pub fn on_synced(&mut self, now: Mono, age_ms: u64) {
+        self.is_synced |= age_ms < now.ms_since(self.read_at);
     }
 
     pub fn on_ends(&mut self, now: Mono, ends: &[CopiedEnd]) {
@@ -143,55 +190,61 @@ impl Round {
     /// Adds what is to be stored to `out`. Returns the outcome once.
     pub fn advance(
         &mut self,
-        env: &mut Env<'_, '_>,
+        port: &mut Port,
+        here: Holdings<'_>,
         source: &Source,
         out: &mut Vec<CopiedGroup>,
     ) -> Option<Outcome> {
+        let metadata = here.metadata;
         loop {
             let next = match &mut self.step {
                 Step::Idle => return None,
                 Step::Locating(coordinators) => {
-                    let view = self.locator.poll(env, source)?;
+                    let view = self.locator.poll(port, source)?;
                     let coordinators = std::mem::take(coordinators);
-                    view.map(|view| self.list(env, source, &view, coordinators))
+                    view.map(|view| self.list(port, source, view, coordinators))
                 }
-                Step::Listing(coordinators, addresses) => {
-                    let replies = self.line.poll(env)?.into_iter().map(|reply| reply.result);
-                    let (own, addresses) =
-                        (std::mem::take(coordinators), std::mem::take(addresses));
-                    Ok(self.on_listed(
-                        env,
-                        source,
-                        &own,
-                        addresses.into_iter().zip(replies).collect(),
-                    ))
+                Step::Listing(coordinators, view) => {
+                    let replies = self.line.poll(port)?.into_iter().map(|reply| reply.result);
+                    let (own, view) = (std::mem::take(coordinators), std::mem::take(view));
+                    Ok(self.on_listed(port, here, source, &own, &view, replies.collect()))
                 }
-                Step::Finding => {
-                    let response = self.line.poll_one(env)?;
-                    let response = response.inspect_err(|_| self.locator.distrust());
-                    response.map(|response| self.on_found(env, source, response))
+                Step::Finding(groups, shares) => {
+                    let responses = self.line.poll_all(port)?;
+                    let (groups, shares) = (std::mem::take(groups), std::mem::take(shares));
+                    responses.inspect_err(|_| self.locator.distrust()).map(|responses| {
+                        self.on_found(port, source, groups, responses);
+                        Step::Fetching(shares)
+                    })
                 }
                 Step::Fetching(shares) => {
-                    let replies = self.line.poll(env)?;
+                    let replies = self.line.poll(port)?;
                     let shares = std::mem::take(shares);
                     replies
                         .into_iter()
-                        .for_each(|reply| self.on_offsets(env, source, reply.result));
-                    Ok(self.fetch_starts(env, source, shares))
+                        .for_each(|reply| self.on_offsets(here, source, reply.result));
+                    Ok(self.fetch_starts(port, source, shares))
                 }
                 Step::FetchingStarts => {
-                    let replies = self.line.poll(env)?;
-                    replies.into_iter().for_each(|reply| self.on_starts(env, source, reply.result));
-                    Ok(self.check(env, source))
+                    let replies = self.line.poll(port)?;
+                    replies
+                        .into_iter()
+                        .for_each(|reply| self.on_starts(metadata, source, reply.result));
+                    Ok(self.check(port, metadata, source))
                 }
-                Step::Checking => {
-                    self.locator.poll(env, source)?.map(|view| self.on_checked(env, &view))
-                }
+                Step::Checking => self
+                    .locator
+                    .poll(port, source)?
+                    .map(|view| self.on_checked(port, metadata, &view)),
                 Step::Clamping(ask_at, until) => {
                     let timers = (*ask_at, *until);
-                    Ok(self.await_ends(env, timers)?)
+                    Ok(self.await_ends(port, here, timers)?)
                 }
-                Step::Storing => return self.store(env, source, out),
+                Step::Holding(until) => {
+                    let until = *until;
+                    Ok(self.hold(port, until)?)
+                }
+                Step::Storing => return self.store(port, here, source, out),
             };
             self.step = next.unwrap_or_else(|why| {
                 self.miss("", why);
@@ -205,7 +258,11 @@ impl Round {
     /// A group, or any number of them, could not be read.
     fn miss(&mut self, group: &str, why: String) {
         self.outcome.is_complete = false;
-        self.outcome.notes.push(Note::new("group", group, why));
+        // Without a name, the age of the last complete round says what is missing.
+        self.outcome.notes.push(match group {
+            "" => Note::new("group", "", why),
+            _ => Note::missing("group", group, why),
+        });
     }
 
     /// The same for an error code. Without the right to a group, a retry would not help.
@@ -213,7 +270,7 @@ impl Round {
         match ErrorCode(code) {
             ErrorCode::GROUP_AUTHORIZATION_FAILED => {
                 let why = "the mirror's principal needs Describe on it at the source";
-                self.outcome.notes.push(Note::new("group", group, why));
+                self.outcome.notes.push(Note::missing("group", group, why));
                 self.outcome.whole.push(group.detached());
             }
             ErrorCode::GROUP_ID_NOT_FOUND => self.outcome.whole.push(group.detached()),
@@ -222,29 +279,49 @@ impl Round {
         }
     }
 
-    fn list(&mut self, env: &mut Env<'_, '_>, source: &Source, view: &View, own: Vec<i32>) -> Step {
+    fn list(&mut self, port: &mut Port, source: &Source, view: View, own: Vec<i32>) -> Step {
         self.outcome.is_complete &= view.is_confirmed;
+        let request = ListGroupsRequest { unknown_tags: ().to_tags(), ..Default::default() };
         for address in view.brokers.values() {
-            self.line.send(env, source, Lane::Offsets, address, &ListGroupsRequest::default());
+            self.line.send(port, source, Lane::Offsets, address, &request);
         }
-        Step::Listing(own, view.brokers.values().cloned().collect())
+        Step::Listing(own, view)
     }
 
     fn on_listed(
         &mut self,
-        env: &mut Env<'_, '_>,
+        port: &mut Port,
+        here: Holdings<'_>,
         source: &Source,
         own: &[i32],
-        replies: Vec<(String, Result<ListGroupsResponse, String>)>,
+        view: &View,
+        replies: Vec<Result<ListGroupsResponse, String>>,
     ) -> Step {
-        let count = env.replicas.metadata.topic(OFFSETS_TOPIC).map_or(1, |t| t.partitions.len());
+        let metadata = here.metadata;
+        self.listing = Listing::of(view, &Vec::from_iter(replies.iter().flatten()));
+        match self.listing {
+            Listing::Incomplete if mutant!(Y04, true, false) => self.miss("", OFFLINE.into()),
+            Listing::Unknown => self.outcome.notes.push(Note::warning("group", "", UNKNOWN)),
+            _ => {}
+        }
+        if self.denied_until <= self.began && Listing::by_leaders(view) == Listing::Unknown {
+            self.denied_until = port.now().after_ms(port.timing.denied_retry_ms);
+        }
+        // A list proves no deletion, so the coordinator of each unlisted group is asked.
+        let topics = metadata
+            .mirrored(&source.name)
+            .filter(|(_, e)| e.takes_offsets() && self.may_delete(e));
+        let mut unlisted =
+            BTreeSet::from_iter(topics.flat_map(|(topic, _)| (here.groups_of)(&topic.name)));
+        let count = metadata.topic(OFFSETS_TOPIC).map_or(1, |t| t.partitions.len());
         let [mut groups, mut shares] = [Placed::new(), Placed::new()];
-        for (address, reply) in replies {
+        for (address, reply) in view.brokers.values().zip(replies) {
             let Ok(response) = reply.map_err(|why| self.miss("", why)) else { continue };
             if response.error_code != 0 {
                 self.on_error(&Str::EMPTY, response.error_code);
             }
             for group in response.groups {
+                unlisted.remove(&group.group_id);
                 if own.contains(&partition_of(&group.group_id, count)) {
                     let placed =
                         if &*group.protocol_type == "share" { &mut shares } else { &mut groups };
@@ -252,18 +329,20 @@ impl Round {
                 }
             }
         }
-        self.fetch(env, source, &groups);
-        Step::Fetching(shares)
+        if self.outcome.is_complete {
+            self.find(port, source, &Vec::from_iter(unlisted));
+        }
+        Step::Finding(groups, shares)
     }
 
     fn on_found(
         &mut self,
-        env: &mut Env<'_, '_>,
+        port: &mut Port,
         source: &Source,
-        response: FindCoordinatorResponse,
-    ) -> Step {
-        let mut groups = Placed::new();
-        for found in response.coordinators {
+        mut groups: Placed,
+        responses: Vec<FindCoordinatorResponse>,
+    ) {
+        for found in responses.into_iter().flat_map(|response| response.coordinators) {
             match found.error_code {
                 0 => groups
                     .entry(view::address(&found.host, found.port))
@@ -272,11 +351,10 @@ impl Round {
                 code => self.on_error(&found.key, code),
             }
         }
-        self.fetch(env, source, &groups);
-        Step::Fetching(Placed::new())
+        self.fetch(port, source, &groups);
     }
 
-    fn fetch(&mut self, env: &mut Env<'_, '_>, source: &Source, groups: &Placed) {
+    fn fetch(&mut self, port: &mut Port, source: &Source, groups: &Placed) {
         let group = |id: &Str| OffsetFetchRequestGroup {
             group_id: id.clone(),
             topics: None,
@@ -287,36 +365,45 @@ impl Round {
             for some in groups.chunks(GROUPS_MAX) {
                 let (groups, require_stable) = (some.iter().map(group).collect(), self.is_urgent);
                 let request = OffsetFetchRequest { groups, require_stable, ..Default::default() };
-                self.line.send(env, source, self.lane(), address, &request);
+                self.line.send(port, source, self.lane(), address, &request);
             }
         }
     }
 
     fn on_offsets(
         &mut self,
-        env: &Env<'_, '_>,
+        here: Holdings<'_>,
         source: &Source,
         reply: Result<OffsetFetchResponse, String>,
     ) {
         let Ok(response) = reply.map_err(|why| self.miss("", why)) else { return };
         for group in response.groups {
-            if group.error_code != 0 {
+            if ![0, ErrorCode::GROUP_ID_NOT_FOUND.0].contains(&group.error_code) {
                 self.on_error(&group.group_id, group.error_code);
                 continue;
             }
             let mut found = Found::new(&group.group_id, false);
+            let mut gone = BTreeSet::from_iter((here.copies_of)(&group.group_id));
             for topic in &group.topics {
                 for one in &topic.partitions {
                     let metadata = one.metadata.as_ref().map_or(Str::EMPTY, Str::detached);
                     let value = (one.error_code == 0).then_some((one.committed_offset, metadata));
-                    found.add(env, source, (&topic.name, one.partition_index), value);
+                    if one.error_code != 0 || one.committed_offset >= 0 {
+                        gone.remove(&(topic.name.clone(), one.partition_index));
+                        let place = (&topic.name, one.partition_index);
+                        self.add(here.metadata, source, &mut found, place, value);
+                    }
                 }
+            }
+            for (topic, partition) in gone {
+                let value = Some((GONE, Str::EMPTY));
+                self.add(here.metadata, source, &mut found, (&topic, partition), value);
             }
             self.found.push(found);
         }
     }
 
-    fn fetch_starts(&mut self, env: &mut Env<'_, '_>, source: &Source, groups: Placed) -> Step {
+    fn fetch_starts(&mut self, port: &mut Port, source: &Source, groups: Placed) -> Step {
         let group = |id: &Str| share::DescribeShareGroupOffsetsRequestGroup {
             group_id: id.clone(),
             topics: None,
@@ -328,7 +415,7 @@ impl Round {
                 let groups = some.iter().map(group).collect();
                 let request =
                     share::DescribeShareGroupOffsetsRequest { groups, ..Default::default() };
-                self.line.send(env, source, Lane::Offsets, address, &request);
+                self.line.send(port, source, Lane::Offsets, address, &request);
             }
         }
         Step::FetchingStarts
@@ -336,10 +423,14 @@ impl Round {
 
     fn on_starts(
         &mut self,
-        env: &Env<'_, '_>,
+        metadata: &Metadata,
         source: &Source,
         reply: Result<share::DescribeShareGroupOffsetsResponse, String>,
     ) {
+        if reply.as_ref().is_err_and(|why| is_unsupported(why)) {
+            let why = "the source does not reveal the offsets of its share groups";
+            return self.outcome.notes.push(Note::missing("group", "", why));
+        }
         let Ok(response) = reply.map_err(|why| self.miss("", why)) else { return };
         for group in response.groups {
             if group.error_code != 0 {
@@ -350,10 +441,49 @@ impl Round {
             for topic in &group.topics {
                 for one in &topic.partitions {
                     let value = (one.error_code == 0).then_some((one.start_offset, Str::EMPTY));
-                    found.add(env, source, (&topic.topic_name, one.partition_index), value);
+                    let place = (&topic.topic_name, one.partition_index);
+                    self.add(metadata, source, &mut found, place, value);
                 }
             }
             self.found.push(found);
+        }
+    }
+
+    /// After its final offsets, the source may be dismantled without effect here.
+    fn may_delete(&self, entry: &MirrorTopic) -> bool {
+        entry.phase.is_copy() && entry.failures.is_empty() || self.cutover == Some(entry.revision)
+    }
+
+    /// Adds a partition if its offsets are copied. `value` is none after an error.
+    fn add(
+        &mut self,
+        metadata: &Metadata,
+        source: &Source,
+        found: &mut Found,
+        (name, partition): (&Str, i32),
+        value: Option<(i64, Str)>,
+    ) {
+        let Some((topic, entry)) = metadata.mirror_topic(name) else { return };
+        let is_awaited = self.waiting.get(&found.group).is_some_and(|all| all.contains(&topic.id));
+        let is_taken = entry.takes_offsets() || is_awaited && entry.phase == Phase::Paused;
+        let known = topic.partition(partition).filter(|_| is_taken && entry.is_of(&source.name));
+        let Some(log) = known.map(|known| known.log) else { return };
+        match value {
+            Some((..0, _)) if found.is_share || !self.may_delete(entry) => {}
+            Some((offset, metadata)) => {
+                let may_be_held = entry.phase.is_copy() && !self.waiting.contains_key(&found.group);
+                self.outcome.is_held |= may_be_held;
+                let topic = topic.id;
+                found.positions.push(Position {
+                    topic,
+                    partition,
+                    log,
+                    offset,
+                    metadata,
+                    may_be_held,
+                });
+            }
+            None => (found.is_whole, self.outcome.is_complete) = (false, false),
         }
     }
 
@@ -361,17 +491,22 @@ impl Round {
         self.found.iter().flat_map(|found| &found.positions)
     }
 
-    fn check(&mut self, env: &mut Env<'_, '_>, source: &Source) -> Step {
-        self.read_at = env.now();
+    fn check(&mut self, port: &mut Port, metadata: &Metadata, source: &Source) -> Step {
+        // An older controller does not say when the copies have caught up.
+        let is_told = metadata.feature_level() >= FeatureLevel::COPIED_OFFSETS;
+        (self.read_at, self.is_synced) = (port.now(), mutant!(Y06, !is_told, true));
         let topics: BTreeSet<TopicId> = self.positions().map(|position| position.topic).collect();
-        let name = |id| Some(env.replicas.metadata.topic_by_id(id)?.name.to_string());
-        let names = topics.into_iter().filter_map(name).collect();
-        self.locator.ask(env, source, self.lane(), Some(names));
+        let name = |id| Some(metadata.topic_by_id(id)?.name.to_string());
+        let offsets = matches!(self.listing, Listing::LedBy(_)).then(|| OFFSETS_TOPIC.to_owned());
+        let names = topics.into_iter().filter_map(name).chain(offsets).collect();
+        self.locator.ask(port, source, self.lane(), Some(names));
         Step::Checking
     }
 
-    fn on_checked(&mut self, env: &Env<'_, '_>, view: &View) -> Step {
-        let metadata = &env.replicas.metadata;
+    fn on_checked(&mut self, port: &Port, metadata: &Metadata, view: &View) -> Step {
+        if matches!(self.listing, Listing::LedBy(_)) && Listing::by_leaders(view) != self.listing {
+            self.outcome.is_complete = false;
+        }
         // A broker that is cut off from its cluster still serves the groups that it had.
         let is_deposed = self.asked.iter().any(|address| !view.lists(address));
         if is_deposed || !view.is_confirmed {
@@ -381,20 +516,24 @@ impl Round {
         }
         for found in &mut self.found {
             found.is_whole &= view.is_confirmed;
-            found.positions.retain(|Position { topic, .. }| {
+            found.positions.retain(|Position { topic, offset, .. }| {
                 let known = metadata.topic_by_id(*topic).zip(metadata.mirrors().topics.get(topic));
                 let seen = known.map(|(topic, entry)| view.topic(&topic.name, entry.source_id));
+                // The copy of a deleted topic stays, and so do its offsets.
+                if *offset == GONE && matches!(seen, Some(Err(Absence::Deleted))) {
+                    return false;
+                }
                 found.is_whole &= !matches!(seen, Some(Err(why)) if why != Absence::Recreated);
-                matches!(seen, Some(Ok(_)))
+                matches!(seen, Some(Ok(_))) && (*offset != GONE || view.is_confirmed)
             });
         }
-        Step::Clamping(env.now(), env.now().after_ms(env.interval_ms(5)))
+        Step::Clamping(port.now(), port.now().after_ms(port.timing.ends_wait_ms))
     }
 
     /// The highest offset that a group may have here, and whether that will not rise. None if it is
     /// unknown, or nothing is copied any more.
-    fn limit(&self, env: &Env<'_, '_>, position: &Position) -> Option<(u64, bool)> {
-        let entry = env.replicas.metadata.mirrors().topics.get(&position.topic)?;
+    fn limit(&self, metadata: &Metadata, position: &Position) -> Option<(u64, bool)> {
+        let entry = metadata.mirrors().topics.get(&position.topic)?;
         let known = self.ends.get(&position.log).copied();
         let limit = match entry.finals.get(position.partition as usize) {
             Some(state) => Some((state.end, true)),
@@ -403,51 +542,70 @@ impl Round {
                 known.map(|(end, is_final)| (end, is_final || entry.has_failed(position.partition)))
             }
         };
-        limit.filter(|_| entry.takes_offsets())
+        limit.filter(|_| entry.takes_offsets() || entry.phase == Phase::Paused)
     }
 
     /// Asks the leaders here until they have responded, or have the records.
-    fn await_ends(&mut self, env: &mut Env<'_, '_>, (ask_at, until): (Mono, Mono)) -> Option<Step> {
-        if !env.is_due(ask_at) {
+    fn await_ends(
+        &mut self,
+        port: &mut Port,
+        here: Holdings<'_>,
+        (ask_at, until): (Mono, Mono),
+    ) -> Option<Step> {
+        if !port.is_due(ask_at) {
             return None;
         }
-        let is_open = |position: &&Position| match self.limit(env, position) {
+        let is_open = |position: &&Position| match self.limit(here.metadata, position) {
             Some((end, is_final)) => self.is_urgent && !is_final && position.offset > end as i64,
             None => true,
         };
         let logs: BTreeSet<LogId> = self.positions().filter(is_open).map(|one| one.log).collect();
-        if logs.is_empty() || until <= env.now() {
-            return Some(Step::Storing);
+        if logs.is_empty() || until <= port.now() {
+            // The news of a lag takes two reports to get here.
+            let wait_ms = port.timing.cutover_lag_max_ms + 2 * port.timing.report_ms;
+            return Some(Step::Holding(self.read_at.after_ms(wait_ms)));
         }
         let mut by_leader: BTreeMap<_, Vec<u64>> = BTreeMap::new();
         for log in logs {
-            if let Some((leader, _)) = env.replicas.leader_of(log) {
+            if let Some(leader) = (here.leader_of)(log) {
                 by_leader.entry(leader).or_default().push(log.0);
             }
         }
         for (leader, logs) in by_leader {
-            env.send(leader, MirrorMessage::WantEnds { logs });
+            port.send(leader, MirrorMessage::WantEnds { logs });
         }
-        let waited_ms = env.now().ms_since(self.read_at);
-        self.step = Step::Clamping(env.after_ms(env.interval_ms(500).max(waited_ms / 4)), until);
+        let waited_ms = port.now().ms_since(self.read_at);
+        self.step = Step::Clamping(port.after_ms(port.timing.step_ms.max(waited_ms / 4)), until);
         None
+    }
+
+    fn hold(&mut self, port: &mut Port, until: Mono) -> Option<Step> {
+        self.outcome.is_held &= !self.is_synced;
+        if self.outcome.is_held && !self.is_hurried && self.cutover.is_none() {
+            if !port.is_due(until) {
+                return None;
+            }
+            self.outcome.notes.push(Note::warning("group", "", HELD));
+        }
+        Some(Step::Storing)
     }
 
     fn store(
         &mut self,
-        env: &mut Env<'_, '_>,
+        port: &mut Port,
+        here: Holdings<'_>,
         source: &Source,
         out: &mut Vec<CopiedGroup>,
     ) -> Option<Outcome> {
-        if env.replicas.storage().room() != Room::Free && !self.found.is_empty() {
-            self.outcome.is_complete = false;
+        if !here.has_room && !self.found.is_empty() {
+            self.miss("", "the disk of their coordinator here is full".into());
             self.found.clear();
         }
         for found in self.found.split_off(self.found.len().saturating_sub(GROUPS_MAX)) {
-            out.extend(self.clamp(env, source, found));
+            out.extend(self.clamp(here.metadata, source, found));
         }
         if !self.found.is_empty() {
-            env.after_ms(0);
+            port.after_ms(0);
             return None;
         }
         self.step = Step::Idle;
@@ -455,12 +613,13 @@ impl Round {
         Some(std::mem::take(&mut self.outcome))
     }
 
-    fn clamp(&mut self, env: &Env<'_, '_>, source: &Source, found: Found) -> Option<CopiedGroup> {
+    fn clamp(&mut self, metadata: &Metadata, source: &Source, found: Found) -> Option<CopiedGroup> {
         let Found { group, is_share, mut is_whole, positions } = found;
-        let (mut offsets, mut starts) = (Vec::new(), Vec::new());
+        let mut offsets = Vec::new();
         for position in positions {
-            let topic = env.replicas.metadata.topic_by_id(position.topic);
-            let (Some(topic), Some((end, is_final))) = (topic, self.limit(env, &position)) else {
+            let topic = metadata.topic_by_id(position.topic);
+            let (Some(topic), Some((end, is_final))) = (topic, self.limit(metadata, &position))
+            else {
                 (is_whole, self.outcome.is_complete) = (false, false);
                 continue;
             };
@@ -468,51 +627,26 @@ impl Round {
             let is_clamped = offset < position.offset;
             is_whole &= is_final || !is_clamped;
             let (topic_id, partition) = (topic.id.into(), position.partition);
-            if is_share {
-                starts.push(((topic_id, partition), offset));
-                continue;
-            }
             let (topic, metadata) = (Str::from(&*topic.name), position.metadata);
             // The source's leader epochs mean nothing here.
             let (leader_epoch, kept_ms) = (-1, None);
             let commit =
                 Commit { topic, topic_id, partition, offset, leader_epoch, metadata, kept_ms };
-            offsets.push(Copied { commit, is_clamped });
+            let may_advance = !(position.may_be_held && self.outcome.is_held);
+            offsets.push(Copied { commit, source_offset: position.offset, may_advance });
         }
         match is_whole {
             true if self.is_urgent => self.outcome.whole.push(group.clone()),
             false if self.is_urgent => self.outcome.is_complete = false,
             _ => {}
         }
-        let is_empty = offsets.is_empty() && starts.is_empty();
-        (!is_empty).then(|| CopiedGroup { mirror: source.name.clone(), group, offsets, starts })
+        let is_empty = offsets.is_empty();
+        (!is_empty).then(|| CopiedGroup { mirror: source.name.clone(), group, offsets, is_share })
     }
 }
 
 impl Found {
     fn new(group: &Str, is_share: bool) -> Found {
         Found { group: group.detached(), is_share, is_whole: true, positions: Vec::new() }
-    }
-
-    /// Adds a partition if its topic is mirrored. `value` is none after an error.
-    fn add(
-        &mut self,
-        env: &Env<'_, '_>,
-        source: &Source,
-        place: (&Str, i32),
-        value: Option<(i64, Str)>,
-    ) {
-        let Some((topic, entry)) = env.replicas.metadata.mirror_topic(place.0) else { return };
-        if !entry.is_of(&source.name) || !entry.takes_offsets() {
-            return;
-        }
-        match (topic.partition(place.1), value) {
-            (Some(known), Some((offset @ 0.., metadata))) => {
-                let (topic, partition, log) = (topic.id, place.1, known.log);
-                self.positions.push(Position { topic, partition, log, offset, metadata });
-            }
-            (Some(_), None) => self.is_whole = false,
-            _ => {}
-        }
     }
 }

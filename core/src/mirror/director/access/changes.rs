@@ -63,7 +63,10 @@ impl Changes {
             NAMED_MAX => "further ones".to_owned(),
             _ => return,
         };
-        self.notes.push(Note::new("acl", &name, why));
+        self.notes.push(match [OPENING, OUTSIDE, NARROWED].contains(&why) {
+            true => Note::new("acl", &name, why),
+            false => Note::warning("acl", &name, why),
+        });
     }
 }
 

@@ -1,0 +1,98 @@
+use super::listing::Listing;
+use super::*;
+use crate::base::mirror::Severity;
+use crate::base::store_status::Tagged;
+use crate::coordinator::coverage::Coverage;
+use crate::group::copied::Kept;
+use crate::metadata::OFFSETS_TOPIC;
+use crate::mirror::fixture::{NAME, port_at};
+use crate::mirror::view::View;
+use sordini_wire::message::list_groups::ListGroupsResponse;
+use sordini_wire::message::metadata::{
+    MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+
+#[test]
+fn a_group_gets_fresh_offsets_or_waits_or_is_named() {
+    let at = |ms: Option<u64>| ms.map(|ms| port_at(ms).now());
+    // The request arrived at 1000.
+    for row @ (now, copied, failing_since, expected) in [
+        (1000, None, None, (true, 0)),
+        (2000, Some(999), None, (true, 0)),
+        (2000, Some(1000), None, (false, 0)),
+        (30_999, None, None, (true, 0)),
+        (31_000, None, None, (false, 1)),
+        (9999, None, Some(0), (true, 0)),
+        (10_000, None, Some(0), (false, 1)),
+    ] {
+        let mut copier = OffsetCopier { failing_since: at(failing_since), ..Default::default() };
+        copier.wants.insert("g".into(), Want { copied: at(copied), ..Want::default() });
+        let (port, asker) = (&mut port_at(now), Asker::Fetch { is_last: false });
+        let demand = Demand { group: "g", topics: &[], asker, held_since: at(Some(1000)) };
+        let waits = copier.awaits(port, NAME, demand);
+        assert_eq!((waits, copier.report(port.now()).not_copied.len()), expected, "{row:?}");
+    }
+}
+
+#[test]
+fn a_group_whose_last_commit_is_on_the_source_is_named() {
+    // Its offsets here and there, in successive rounds.
+    for (rounds, has_members, expected) in [
+        (&[(11, 10), (20, 10)][..], false, None),
+        (&[(11, 90)], false, Some(Severity::Missing)),
+        (&[(11, 90)], true, Some(Severity::Warning)),
+        (&[(99, 10), (99, 20), (99, 20)], false, Some(Severity::Missing)),
+        (&[(99, 10), (99, 20), (100, 20)], false, None),
+        (&[(11, 90), (90, 90)], false, None),
+    ] {
+        let mut findings = Findings::default();
+        for &(sum_here, sum_there) in rounds {
+            let is_behind = sum_here < sum_there;
+            let kept = Kept {
+                partitions: 1,
+                sum_here,
+                sum_there,
+                is_behind,
+                has_members,
+                has_later: false,
+            };
+            findings.on_stored("g", Ok(kept));
+            findings.end_round(true);
+        }
+        findings.end_round(false);
+        let found = findings.notes(Mono(0)).first().map(|note| note.severity);
+        assert_eq!(found, expected, "{rounds:?}");
+    }
+}
+
+#[test]
+fn a_list_of_groups_is_complete_only_with_every_coordinator() {
+    // The error and leader of `__consumer_offsets`, and what a Sordini has listed of it.
+    for (error_code, leader_id, listed, expected) in [
+        (0, 1, None, Listing::LedBy(vec![("old:1".into(), 4)])),
+        (0, -1, None, Listing::Incomplete),
+        (0, 2, None, Listing::Incomplete),
+        (3, -1, None, Listing::Complete),
+        (29, -1, None, Listing::Unknown),
+        (29, -1, Some(vec![0]), Listing::Complete),
+        (0, 1, Some(vec![]), Listing::Incomplete),
+    ] {
+        let partitions =
+            vec![MetadataResponsePartition { leader_id, leader_epoch: 4, ..Default::default() }];
+        let name = Some(OFFSETS_TOPIC.into());
+        let topics =
+            vec![MetadataResponseTopic { name, error_code, partitions, ..Default::default() }];
+        let brokers = vec![MetadataResponseBroker {
+            node_id: 1,
+            host: "old".into(),
+            port: 1,
+            ..Default::default()
+        }];
+        let view = View::of(MetadataResponse { brokers, topics, ..Default::default() });
+        let coverage =
+            listed.map(|listed| Coverage { partitions: 1, listed, ..Default::default() });
+        let unknown_tags = coverage.map(|one| one.to_tags()).unwrap_or_default();
+        let response = ListGroupsResponse { unknown_tags, ..Default::default() };
+        assert_eq!(Listing::of(&view, &[&response]), expected);
+    }
+}
