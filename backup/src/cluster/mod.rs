@@ -183,6 +183,9 @@ pub fn back_up(
     (manifest.cluster_id, manifest.taken_ms) = (nodes.id, cut.taken_ms);
     manifest.commit(disk, dir, &cut.snapshot)?;
     manifest.prune(disk, dir)?;
+    if let Some(note) = crate::restore::torn_copies(&cut.snapshot.metadata) {
+        host.warn(&format!("sordini: warning: {note}"));
+    }
     let partitions = manifest.logs.len() as u64;
     let report = Report { partitions, new_bytes, omissions: cut.snapshot.omissions() };
     Ok(Outcome { report, missing })

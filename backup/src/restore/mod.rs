@@ -277,6 +277,7 @@ fn source(
         source.notes.push(format!("empty, since they were still being created: {partitions}"));
     }
     source.notes.extend(dropped_mirrors(&metadata));
+    source.notes.extend(torn_copies(&metadata));
     let old = metadata.cluster_id().context("the metadata have no cluster ID")?;
     let id = if is_clustered { new_id(host)?.to_string() } else { old.to_owned() };
     if is_clustered {
@@ -287,6 +288,13 @@ fn source(
     }
     source.rest = Some(without_topics(host, &metadata, id, &mut source.notes)?);
     Ok(source)
+}
+
+/// A mirror copies each partition on its own, and no backup can hold its source's commits.
+pub(crate) fn torn_copies(metadata: &Metadata) -> Option<String> {
+    let copies =
+        names(metadata.topics().filter(|t| metadata.mirrors().is_copy(t.id)).map(|t| &t.name));
+    (!copies.is_empty()).then(|| format!("transactions may be torn in a mirror's copies: {copies}"))
 }
 
 /// Mirrors and fences belong to the old cluster.
