@@ -2,6 +2,8 @@
 
 mod changes;
 mod clients;
+mod groups;
+mod reports;
 mod reverse;
 mod secured;
 mod sources;
@@ -64,6 +66,15 @@ impl Shell {
 
     fn records(&self, topic: &str) -> Vec<Value> {
         parsed(&self.ok(&format!("consume {topic} --json --committed")))
+    }
+
+    /// What a command says that exits with 3.
+    #[track_caller]
+    fn lacking(&self, words: &str) -> String {
+        let out = self.run(words, "");
+        let said = text(&out.stdout) + &text(&out.stderr);
+        assert_eq!(out.status.code(), Some(3), "{said}");
+        said
     }
 
     fn mirrors(&self) -> Value {
@@ -213,6 +224,7 @@ fn a_stop_does_not_claim_offsets_that_the_source_has_denied() {
     let out = new.run("mirror stop old --yes", "");
     assert_eq!(out.status.code(), Some(3), "{}", text(&out.stderr));
     has(&text(&out.stderr), &["1 group (secret) are not copied"]);
+    new.ok("mirror stop old --ignore-group sec.*");
 }
 
 #[test]
@@ -306,7 +318,7 @@ fn a_restore_drops_the_mirror_and_aborts_its_open_transactions() {
         let out = sordini(["restore", &backup, "--data", &restored], "");
         has(
             &(text(&out.stdout) + &text(&out.stderr)),
-            &["mirrors are not restored: old", "orders"],
+            &["mirrors are not restored: old", "orders", "may be torn"],
         );
         let restored = broker(dir.path(), name, &[]);
         assert_eq!(restored.mirrors()["mirrors"], json!([]));

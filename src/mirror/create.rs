@@ -68,6 +68,16 @@ pub struct UpdateArgs {
     /// Pick up no more topics for this pattern of `start`; their copies stay. May be repeated
     #[arg(long, value_name = "PATTERN")]
     remove_pattern: Vec<String>,
+    /// Stop copying these, separated by commas. What is copied already stays
+    #[arg(long, value_name = "WHAT", value_delimiter = ',')]
+    without: Vec<Part>,
+    /// Copy these again
+    #[arg(long, value_name = "WHAT", value_delimiter = ',')]
+    with: Vec<Part>,
+    /// Forget the stray records of these stopped topics, and read no more of them or of their
+    /// group offsets. May be repeated
+    #[arg(long, value_name = "PATTERN")]
+    end_watch: Vec<String>,
     #[command(flatten)]
     broker: BrokerArg,
 }
@@ -120,9 +130,16 @@ pub fn update(args: &UpdateArgs) -> Result<()> {
     let has_file = source_config.is_some();
     let source = Source::read(source.as_ref(), source_config.as_deref())?;
     let is_new = source.brokers.is_some() || has_file;
+    let has_parts = !args.with.is_empty() || !args.without.is_empty();
+    let has_patterns = !args.remove_pattern.is_empty() || !args.end_watch.is_empty();
     ensure!(
-        is_new || throttle.is_some() || !args.remove_pattern.is_empty(),
-        "give --source, --source-config, --throttle or --remove-pattern"
+        is_new || throttle.is_some() || has_parts || has_patterns,
+        "give --source, --source-config, --throttle, --with, --without, --end-watch or \
+         --remove-pattern"
+    );
+    ensure!(
+        args.with.iter().all(|part| !args.without.contains(part)),
+        "--with and --without contradict each other"
     );
     let mut session = Session::open(&args.broker)?;
     let before = session.status(name)?;
@@ -136,9 +153,28 @@ pub fn update(args: &UpdateArgs) -> Result<()> {
     if !args.remove_pattern.is_empty() {
         remove_patterns(&mut session, &before, &args.remove_pattern)?;
     }
+    if !args.end_watch.is_empty() {
+        // In this form, they remove no pattern of the mirror.
+        let patterns = args.end_watch.iter().map(|pattern| format!("(?:{pattern})")).collect();
+        let ended = session.run(&MirrorCommand::Release { name: name.clone(), patterns })?;
+        ensure!(!ended.is_empty(), "--end-watch matches no stopped topic");
+    }
+    if has_parts {
+        let (mut all, more, fewer) = (before.without, without(&args.without), without(&args.with));
+        all.offsets = more.offsets || all.offsets && !fewer.offsets;
+        all.acls = more.acls || all.acls && !fewer.acls;
+        all.quotas = more.quotas || all.quotas && !fewer.quotas;
+        all.schemas = more.schemas || all.schemas && !fewer.schemas;
+        session.run(&MirrorCommand::Omit { name: name.clone(), without: all })?;
+    }
     let (address, throttle_bytes) = (source.brokers.as_ref().map(addresses), *throttle);
     let update = MirrorCommand::Update { name: name.clone(), source: address, throttle_bytes };
     session.ask(&update, source.properties.as_ref())?;
+    if is_new && before.is_paused {
+        session.until(name, session.timeout, |now| {
+            now.survey_age_ms.is_some() || !now.problem.is_empty()
+        })?;
+    }
     let status = if is_new { check(&mut session, name)? } else { before };
     if is_new && status.survey_age_ms.is_none() {
         eprintln!("sordini: warning: the mirror is paused, so it may not have tried the source");
@@ -161,6 +197,10 @@ fn remove_patterns(session: &mut Session, status: &MirrorStatus, removed: &[Stri
     if !stopped.is_empty() {
         let stopped = topics(stopped);
         eprintln!("sordini: warning: strays and group offsets are no longer read for {stopped}");
+    }
+    for topic in status.topics.iter().filter(|t| t.strays > 0 && selector.matches(&t.topic)) {
+        let name = &topic.topic;
+        eprintln!("sordini: warning: {name} has stray records, which are no longer reported");
     }
     Ok(())
 }

@@ -1,12 +1,12 @@
 //! `sordini mirror describe`.
 
-use super::session::{Session, named, no_mirror, seconds, topics};
+use super::session::{Patterns, Session, named, no_mirror, seconds, topics};
 use crate::cli::BrokerArg;
 use crate::output::{cell, count, json_text, print, size, table, visible};
 use anyhow::{Result, ensure};
 use clap::Args;
 use sordini_client::admin::mirror::{
-    self, Failure, MirrorStatus, Phase, TopicStatus, has_left_fence, json,
+    self, Failure, MirrorStatus, Note, Phase, Severity, TopicStatus, has_left_fence, json,
 };
 use std::collections::BTreeMap;
 
@@ -181,18 +181,48 @@ pub fn left_fences(status: &MirrorStatus) -> Option<String> {
     ))
 }
 
-/// A list with its heading, or nothing.
+/// Why the topics that match are not all here, if they are not.
+pub fn missing_topics(status: &MirrorStatus, selector: &Patterns) -> Vec<String> {
+    // The broker hides the names that this user may not describe.
+    let is_meant = |note: &&Note| selector.matches(&note.name) || note.name.starts_with('<');
+    let lines = lines(status.missing("topic").filter(is_meant));
+    let mut all = Vec::from_iter(lines.iter().map(|line| format!("the copy lacks {line}")));
+    let unnamed =
+        u64::from(status.missing_topics).saturating_sub(status.missing("topic").count() as u64);
+    all.extend((unnamed > 0).then(|| format!("the copy lacks {}", count(unnamed, "more topic"))));
+    all
+}
+
+/// What was not copied, and the warnings.
 pub fn not_copied(status: &MirrorStatus) -> String {
+    let of = |is_warning: bool| {
+        status
+            .not_copied
+            .iter()
+            .filter(move |note| (note.severity == Severity::Warning) == is_warning)
+    };
+    list("not copied", of(false)) + &list("warnings", of(true))
+}
+
+/// A list with its heading, or nothing.
+pub fn list<'a>(heading: &str, notes: impl Iterator<Item = &'a Note>) -> String {
+    match lines(notes).as_slice() {
+        [] => String::new(),
+        lines => format!("{heading}:\n  {}\n", lines.join("\n  ")),
+    }
+}
+
+fn lines<'a>(notes: impl Iterator<Item = &'a Note>) -> Vec<String> {
     let mut alike: BTreeMap<_, Vec<String>> = BTreeMap::new();
-    for note in &status.not_copied {
+    for note in notes {
         let names = alike.entry((&note.kind, visible(&note.why))).or_default();
         names.extend((!note.name.is_empty()).then(|| visible(&note.name)));
     }
     let lines = alike.iter().map(|((kind, why), names)| match names.as_slice() {
-        [] => format!("  {kind}s: {why}\n"),
-        [name] => format!("  {kind} {name}: {why}\n"),
-        names => format!("  {}: {why}\n", named(kind, names)),
+        [] if kind.as_str() == "source" => why.clone(),
+        [] => format!("{kind}s: {why}"),
+        [name] => format!("{kind} {name}: {why}"),
+        names => format!("{}: {why}", named(kind, names)),
     });
-    let lines: String = lines.collect();
-    if lines.is_empty() { lines } else { format!("not copied:\n{lines}") }
+    lines.collect()
 }

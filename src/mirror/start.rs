@@ -1,10 +1,10 @@
 //! `sordini mirror start`.
 
-use super::describe::{failed, not_copied};
+use super::describe::{failed, missing_topics, not_copied};
 use super::manage::Selection;
 use super::session::{Notice, Patterns, Session, topics};
 use super::source::await_source;
-use crate::output::{Progress, print, visible};
+use crate::output::{Progress, complete, print, visible};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use sordini_client::admin::mirror::{MirrorCommand, MirrorStatus, Phase, TopicStatus};
@@ -17,7 +17,7 @@ Examples:
   sordini mirror start old 'orders.*' --wait   until the first copy is complete
 
 A topic that exists here is not copied. _schemas is copied whatever the patterns are, unless the
-mirror was created --without schemas.";
+mirror was created --without schemas. --wait exits with 3 if a topic that matches is not copied.";
 
 /// `sordini mirror start`
 #[derive(Args, Debug)]
@@ -63,17 +63,18 @@ pub fn run(args: &StartArgs) -> Result<()> {
              describe. Topics that match later are picked up"
         );
     }
-    if args.wait && !running.is_empty() {
+    if !args.wait {
+        return Ok(());
+    }
+    if !running.is_empty() {
         await_first_copy(&mut session, name, is_chosen)?;
     }
-    // A topic that waits for its ACLs has no status yet, but only a note.
-    let mut skipped = status.not_copied.iter().filter(|note| args.wait && note.kind == "topic");
-    if let Some(note) =
-        skipped.find(|note| note.why.contains("ACL") && selector.matches(&note.name))
-    {
-        bail!("the first copy lacks {}: {}", visible(&note.name), visible(&note.why));
-    }
-    if args.wait && !running.is_empty() {
+    // A new controller knows what is missing only after its first survey.
+    let mut missing = missing_topics(&await_source(&mut session, name)?, &selector);
+    let unfinished = paused.iter().filter(|topic| topic.is_first_copy);
+    missing.extend(unfinished.map(|topic| format!("{} is paused", topic.topic)));
+    complete(missing)?;
+    if !running.is_empty() {
         print("the first copy is complete\n")?;
     }
     Ok(())

@@ -2,7 +2,7 @@
 //!
 //! The controller runs a cut-over to its end, so this command may be killed and run again.
 
-use super::describe::{left_fences, not_copied};
+use super::describe::{left_fences, list, missing_topics, not_copied};
 use super::manage::Selection;
 use super::session::{Notice, Patterns, Session, named, seconds, topics};
 use crate::confirm::Confirm;
@@ -10,9 +10,12 @@ use crate::output::{Progress, complete, count, json_text, print, remark, table, 
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use serde_json::{Value, json};
+use sordini_client::admin::groups::{SHARE, list_available};
 use sordini_client::admin::mirror::{
-    Fence, Final, MirrorCommand, MirrorReply, MirrorStatus, Phase, PlannedTopic, TopicStatus, json,
+    Fence, Final, MirrorCommand, MirrorReply, MirrorStatus, Note, Phase, PlannedTopic, Severity,
+    TopicStatus, json,
 };
+use sordini_client::{Str, group_offsets};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -22,9 +25,12 @@ Examples:
   sordini mirror stop old 'orders.*'
   sordini mirror stop old --force --yes          the source is lost
 
-Topics that share transactions are stopped together. A cut-over that has not finished after
---timeout is undone. The controller carries on if this command is killed; run it again to follow.";
+Without --force, topics that share transactions are stopped together. A cut-over that has not
+finished after --timeout is undone. The controller carries on if this command is killed; run it
+again to follow. Exit status 3 means that the topics take writes, but a topic or group is missing.";
 
+/// How long a forced cut-over waits for this cluster's groups, in order to name them.
+const GROUPS_WAIT: Duration = Duration::from_secs(3);
 /// How long the command outlasts the controller's own timeout, or its absence.
 const MARGIN: Duration = Duration::from_secs(30);
 /// How long the last copy of group offsets, or the removal of a fence, is waited for.
@@ -37,6 +43,13 @@ pub struct StopArgs {
     /// transactions are aborted
     #[arg(long)]
     force: bool,
+    /// State that the source has allow.everyone.if.no.acl.found=true. A topic without ACLs then
+    /// gets one that allows everyone all but Write. Needed only if the mirror is a super user there
+    #[arg(long, conflicts_with = "force")]
+    source_allows_everyone: bool,
+    /// Succeed without the offsets of the groups that match. May be repeated
+    #[arg(long, value_name = "PATTERN", conflicts_with = "force")]
+    ignore_group: Vec<String>,
     #[command(flatten)]
     confirm: Confirm,
     /// Print JSON
@@ -50,7 +63,8 @@ pub fn run(args: &StopArgs) -> Result<()> {
     let Selection { name, patterns, broker } = &args.selection;
     ensure!(!broker.timeout().is_zero(), "a cut-over needs a --timeout of at least 1 s");
     let (selector, mut session) = (Patterns::new(patterns)?, Session::open(broker)?);
-    let before = session.status(name)?;
+    let (ignored, before) = (Patterns::new(&args.ignore_group)?, session.status(name)?);
+    let mut planned_at = before.clone();
     let matched = Vec::from_iter(before.topics.iter().filter(|t| selector.matches(&t.topic)));
     let mut members: BTreeSet<String> = BTreeSet::new();
     let is_running = |topic: &TopicStatus| match args.force {
@@ -66,7 +80,7 @@ pub fn run(args: &StopArgs) -> Result<()> {
     let mut plan = Vec::new();
     if matched.is_empty() || matched.iter().any(is_left) {
         let is_begun;
-        (plan, is_begun) = begin(&mut session, args, &before)?;
+        (plan, is_begun) = begin(&mut session, args, &mut planned_at)?;
         if !is_begun {
             let json = json!({ "executed": false, "plan": planned(&plan) });
             return Ok(print(&if args.json { json_text(json) } else { NOTHING.into() })?);
@@ -77,7 +91,10 @@ pub fn run(args: &StopArgs) -> Result<()> {
         members.extend(matched.iter().map(|topic| topic.topic.clone()));
         remark(args.json, "the cut-over is done already\n")?;
     }
-    report(&mut session, args, &members, &plan)
+    let missing = missing_topics(&planned_at, &selector);
+    let is_ignored = |group: &str| !args.ignore_group.is_empty() && ignored.matches(group);
+    let late = report(&mut session, args, &planned_at, &members, &plan, is_ignored)?;
+    complete(missing.into_iter().chain(late).collect())
 }
 
 const NOTHING: &str = "nothing was changed\n";
@@ -90,11 +107,14 @@ fn planned(plan: &[PlannedTopic]) -> Value {
 fn begin(
     session: &mut Session,
     args: &StopArgs,
-    status: &MirrorStatus,
+    status: &mut MirrorStatus,
 ) -> Result<(Vec<PlannedTopic>, bool)> {
     let Selection { name, patterns, broker } = &args.selection;
     let mut plan: Vec<PlannedTopic> = Vec::new();
     loop {
+        if args.source_allows_everyone && !plan.is_empty() {
+            session.run(&MirrorCommand::AssumeOpen { name: name.clone() })?;
+        }
         let stop = MirrorCommand::Stop {
             name: name.clone(),
             patterns: patterns.clone(),
@@ -103,11 +123,19 @@ fn begin(
             confirmed: plan.iter().map(|planned| planned.topic.clone()).collect(),
         };
         plan = match session.ask(&stop, None)? {
-            MirrorReply::Done { .. } => return Ok((plan, true)),
+            MirrorReply::Done { .. } => {
+                // The source may have got topics while the operator read the plan.
+                let now = session.status(name).ok();
+                if let Some(now) = now.filter(|now| !args.force && now.survey_age_ms.is_some()) {
+                    *status = now;
+                }
+                return Ok((plan, true));
+            }
             MirrorReply::Plan { topics } => topics,
             other => bail!("expected the plan of a cut-over, got {other:?}"),
         };
-        remark(args.json, &explain(&plan, status, args.force))?;
+        *status = session.status(name)?;
+        remark(args.json, &explain(&plan, status, args))?;
         let number = count(plan.len() as u64, "topic");
         let action = match args.force {
             true => format!("accept writes to {number} without the source"),
@@ -119,11 +147,13 @@ fn begin(
     }
 }
 
-fn explain(plan: &[PlannedTopic], status: &MirrorStatus, is_forced: bool) -> String {
+fn explain(plan: &[PlannedTopic], status: &MirrorStatus, args: &StopArgs) -> String {
+    let (is_forced, is_open) = (args.force, args.source_allows_everyone);
     let row = |planned: &PlannedTopic| {
         let change = match planned.fence {
             Fence::ReadOnly => "it becomes read-only",
             Fence::Acl => "an ACL denies Write to User:*",
+            Fence::FirstAcl if is_open => "an ACL denies Write to User:*, and one allows the rest",
             Fence::FirstAcl => "an ACL denies Write to User:*; if needed, one allows the rest",
             Fence::Existing => "nothing: an ACL denies Write already",
             _ => "nothing",
@@ -158,6 +188,17 @@ fn explain(plan: &[PlannedTopic], status: &MirrorStatus, is_forced: bool) -> Str
         &|_| is_forced,
         "records that are not copied yet will be missing, and open transactions are aborted. The \
          source is not fenced: keep producers away from it if it returns",
+    );
+    note(
+        &|planned| planned.fence == Fence::FirstAcl && !is_open,
+        "the fence is the first ACL. If the mirror is a super user, and the source has \
+         allow.everyone.if.no.acl.found=true, it LOCKS OUT CONSUMERS there unless you add \
+         --source-allows-everyone",
+    );
+    let copies = status.topics.iter().filter(|topic| topic.phase.is_copy()).count();
+    note(
+        &|planned| is_forced && planned.has_transactions && plan.len() < copies,
+        "transactions may be shared with topics that remain copies",
     );
     text + &not_copied(status)
 }
@@ -196,12 +237,15 @@ fn follow(session: &mut Session, name: &str, members: &BTreeSet<String>) -> Resu
     bail!("the cut-over was undone, because {why}\nThe topics are still copies, and {fence}")
 }
 
+/// Returns what is missing of the groups' offsets.
 fn report(
     session: &mut Session,
     args: &StopArgs,
+    before: &MirrorStatus,
     members: &BTreeSet<String>,
     plan: &[PlannedTopic],
-) -> Result<()> {
+    is_ignored: impl Fn(&str) -> bool,
+) -> Result<Option<String>> {
     let name = &args.selection.name;
     let status = session.status(name)?;
     let stopped = Vec::from_iter(status.topics.iter().filter(|t| members.contains(&t.topic)));
@@ -213,10 +257,28 @@ fn report(
     remark(args.json, &(text + &losses(&forced)))?;
     let wait = if is_clean { AFTERMATH } else { Duration::ZERO };
     let last = session.until(name, wait, |status| status.has_final_offsets)?;
+    let is_news = |note: &&Note| note.kind == "group" || !before.not_copied.contains(note);
+    let (warnings, mut lacking): (Vec<&Note>, Vec<_>) =
+        last.not_copied.iter().filter(is_news).partition(|note| note.severity == Severity::Warning);
+    lacking.retain(|note| is_clean && note.kind == "group" && !is_ignored(&note.name));
     let groups =
-        last.not_copied.iter().filter(|note| note.kind == "group" && !note.name.is_empty());
-    let groups = Vec::from_iter(groups.map(|note| &note.name));
-    let has_offsets = last.has_final_offsets && groups.is_empty();
+        BTreeSet::from_iter(lacking.iter().map(|note| &note.name).filter(|n| !n.is_empty()));
+    let has_offsets = last.has_final_offsets
+        && groups.is_empty()
+        && lacking.iter().all(|note| note.severity != Severity::Missing);
+    let notes =
+        list("not copied", lacking.iter().copied()) + &list("warnings", warnings.iter().copied());
+    remark(args.json, &notes)?;
+    if !before.without.offsets && may_lack_output(before, &forced) {
+        let groups = groups_of(session, members);
+        if !groups.as_ref().is_ok_and(Vec::is_empty) {
+            let groups =
+                groups.map_or("Groups".into(), |all| named("group", all.iter().map(|id| &**id)));
+            let why = "may continue after input whose output is missing, since a copy was behind. \
+                       `sordini group reset` rewinds them";
+            remark(args.json, &format!("{groups} {why}.\n"))?;
+        }
+    }
     if args.json {
         let topics = Value::from_iter(stopped.iter().map(|topic| json::topic(name, topic)));
         print(&json_text(json!({
@@ -224,14 +286,39 @@ fn report(
             "has_final_offsets": is_clean && has_offsets,
         })))?;
     } else if is_clean && has_offsets && !status.without.offsets {
-        print("the groups' offsets are copied\n")?;
+        let has_doubts = last.not_copied.iter().any(|note| note.kind == "group");
+        let rest = if has_doubts { ", except as `sordini mirror describe` notes" } else { "" };
+        print(&format!("the groups' offsets are copied{rest}\n"))?;
     }
     let late = match groups.is_empty() {
         true => "the last copy of the groups' offsets is not complete".into(),
         false => format!("the offsets of {} are not copied", named("group", &groups)),
     };
     let late = format!("{late}. That is retried; see `sordini mirror describe {name}`");
-    complete(Vec::from_iter((is_clean && !has_offsets).then_some(late)))
+    Ok((is_clean && !has_offsets).then_some(late))
+}
+
+/// Whether group offsets may be newer than the records of some copy.
+fn may_lack_output(before: &MirrorStatus, forced: &[&TopicStatus]) -> bool {
+    let was_behind = |topic: &TopicStatus| {
+        topic.phase.is_copy() && (topic.is_first_copy || topic.state() != "mirroring")
+    };
+    let mut finals = forced.iter().flat_map(|topic| &topic.finals);
+    finals.any(|last| last.source_end.is_none_or(|end| end > last.end))
+        || !forced.is_empty() && (before.missing_topics > 0 || before.topics.iter().any(was_behind))
+}
+
+/// The consumer groups that may have offsets in these topics.
+fn groups_of(session: &mut Session, topics: &BTreeSet<String>) -> Result<Vec<Str>> {
+    let listed = list_available(&mut session.cluster, GROUPS_WAIT)?;
+    ensure!(listed.missing.is_empty(), "a coordinator is unavailable");
+    let groups = listed.found.into_iter().filter(|(_, group)| group.protocol_type != SHARE);
+    let groups = BTreeSet::from_iter(groups.map(|(_, group)| group.group_id));
+    let mut all = group_offsets::committed(&mut session.cluster, groups, GROUPS_WAIT)?;
+    all.retain(|_, offsets| {
+        !offsets.as_ref().is_ok_and(|all| all.keys().all(|(topic, _)| !topics.contains(&**topic)))
+    });
+    Ok(all.into_keys().collect())
 }
 
 /// What a forced cut-over may have lost or torn in each partition.

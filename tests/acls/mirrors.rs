@@ -1,7 +1,7 @@
 //! The ACLs that mirrors copy. Each `mirror start` waits for a new survey of the source.
 
 use super::{ADMIN, OPEN, rows, start};
-use crate::shell::{Shell, scratch};
+use crate::shell::{Shell, scratch, text};
 
 fn follow(target: &Shell, source: &Shell, pattern: &str) -> String {
     target.ok(&format!("mirror create m --source {}", source.broker.addr));
@@ -37,7 +37,8 @@ fn a_copy_that_would_be_open_waits_for_its_acls_and_for_their_feature_level() {
     a.ok("acl add * describe --cluster --deny");
     b.ok(&format!("mirror create m --source {}", a.broker.addr));
     for why in ["waits for the source's ACLs", "denies a subnet"] {
-        assert!(b.refused("mirror start m --wait").contains(why));
+        let out = b.run("mirror start m --wait", "");
+        assert!(out.status.code() == Some(3) && text(&out.stderr).contains(why), "{out:?}");
         let shown = b.ok("mirror describe m");
         assert!(shown.contains(why) && !b.ok("topic list").contains("cards"), "{shown}");
         a.ok("acl delete --cluster --deny");

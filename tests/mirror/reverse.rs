@@ -208,4 +208,6 @@ fn transactions_and_stray_records_are_refused_before_anything_is_changed() {
     assert_eq!(old.records("payments").len(), 3);
     until("the strays", || new.mirrored("orders")["stray_offsets"] == 1);
     has(&new.ok("mirror describe"), &["stray records"]);
+    new.ok("mirror update old --end-watch orders");
+    assert_eq!(new.mirrored("orders")["stray_offsets"], 0);
 }

@@ -9,7 +9,7 @@ type Gauge = (&'static str, &'static str, fn(&MirrorStatus) -> Option<f64>);
 
 const STATES: [&str; 5] = ["mirroring", "paused", "failed", "stopping", "stopped"];
 
-const GAUGES: [Gauge; 10] = [
+const GAUGES: [Gauge; 12] = [
     ("source_up", "1 while the controller can use the source; absent while paused.", |mirror| {
         (!mirror.is_paused).then_some(u8::from(mirror.problem.is_empty()).into())
     }),
@@ -29,6 +29,14 @@ const GAUGES: [Gauge; 10] = [
     }),
     ("group_offsets_age_seconds", "Age of the oldest copy of group offsets.", |mirror| {
         mirror.offsets_age_ms.map(|ms| ms as f64 / 1e3)
+    }),
+    ("missing_topics", "Topics that match, but have no copy or lack partitions.", |mirror| {
+        Some(mirror.missing_topics.into())
+    }),
+    ("missing_groups", "Groups whose offsets are not copied; at least 1 if unknown.", |mirror| {
+        let is_due = !mirror.without.offsets && mirror.topics.iter().any(is_running);
+        let is_unknown = is_due && mirror.offsets_age_ms.is_none() || !mirror.has_final_offsets;
+        Some(mirror.missing("group").count().max(is_unknown.into()) as f64)
     }),
     ("stray_offsets", "Offsets that the source has gained after a cut-over.", |mirror| {
         sum(mirror, |topic| topic.strays)

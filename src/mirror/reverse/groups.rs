@@ -9,9 +9,9 @@ use sordini_client::group_offsets::{self, Committed, Offsets};
 use sordini_client::{ErrorCode, Str, TopicPartition, error_code, share_offsets};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// `topics` says of each whether offsets there may be lowered. After an earlier run, a group may
-/// have moved back and gone on. Returns what is not done.
-pub fn copy_back(pair: &mut Pair, topics: &BTreeMap<&str, bool>) -> Result<Vec<String>> {
+/// No offset there is lowered: a group may have stayed, or have moved back after an earlier run.
+/// Returns what is not done.
+pub fn copy_back(pair: &mut Pair, topics: &BTreeSet<&str>) -> Result<Vec<String>> {
     let wait = pair.here.timeout;
     let listed = pair.here.retry(|cluster| list_available(cluster, wait))?;
     let (mut missing, mut active) = (listed.missing, BTreeSet::new());
@@ -26,11 +26,11 @@ pub fn copy_back(pair: &mut Pair, topics: &BTreeMap<&str, bool>) -> Result<Vec<S
     for (groups, is_share) in [(ordinary, false), (shares, true)] {
         for (group, ours) in read(&mut pair.here, &groups, is_share)? {
             let mut copy = |mut ours: Offsets| {
-                ours.retain(|(topic, _), _| topics.contains_key(&**topic));
+                ours.retain(|(topic, _), _| topics.contains(&**topic));
                 if ours.is_empty() {
                     return Ok(());
                 }
-                copy_group(&mut pair.there, (&group, is_share), ours, topics)?;
+                copy_group(&mut pair.there, (&group, is_share), ours)?;
                 anyhow::ensure!(
                     !active.contains(&group),
                     "it has members here; stop them, and run this command again"
@@ -50,7 +50,6 @@ fn copy_group(
     there: &mut Session,
     (group, is_share): (&Str, bool),
     mut offsets: Offsets,
-    topics: &BTreeMap<&str, bool>,
 ) -> Result<()> {
     let only = BTreeSet::from([group.clone()]);
     let theirs = match read(there, &only, is_share)?.remove(group).transpose() {
@@ -61,8 +60,15 @@ fn copy_group(
     let is_ahead = |place: &TopicPartition, ours: &Committed| {
         theirs.get(place).is_none_or(|known| known.offset < ours.offset)
     };
+    if offsets
+        .iter()
+        .any(|(place, ours)| theirs.get(place).is_some_and(|known| known.offset > ours.offset))
+    {
+        let group = visible(group);
+        eprintln!("sordini: warning: the group {group} keeps its later offsets on the old cluster");
+    }
     offsets.retain(|place, ours| {
-        is_ahead(place, ours) || topics[&*place.0] && theirs.get(place) != Some(ours)
+        theirs.get(place).is_none_or(|known| known.offset <= ours.offset && known != &*ours)
     });
     if offsets.is_empty() {
         return Ok(());

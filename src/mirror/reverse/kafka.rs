@@ -147,7 +147,7 @@ fn move_back(pair: &mut Pair, ways: &mut [Way]) -> Result<Vec<String>> {
             && fenced.ends.iter().zip(&found).all(|(here, there)| here <= there);
         ensure!(has_all, "{topic} ends at {:?} here, but at {found:?} there", fenced.ends);
     }
-    let names = ways.iter().map(|way| (way.topic.as_str(), way.finals.is_some()));
+    let names = ways.iter().map(|way| way.topic.as_str());
     let missing = groups::copy_back(pair, &names.collect())?;
     ways.iter().try_for_each(|way| delete_fence_acls(&mut pair.there, &way.topic, way.fence))?;
     Ok(missing)

@@ -312,8 +312,7 @@ fn carry_out(pair: &mut Pair, args: &ReverseArgs, back: &Back, plan: &Plan<'_>) 
         ends.ends = status.finals.iter().map(|last| last.end).collect();
         ends
     }));
-    // This creates __consumer_offsets. The mirror's first survey would too, but an immediate
-    // cut-over ends the surveys. After a failure here, `mirror stop` reports the missing offsets.
+    // Releases before 0.6.0 would lack __consumer_offsets after an immediate cut-over.
     let _ = pair.there.cluster.coordinator(&back.name.as_str().into());
     for some in adopted.chunks(TOPICS_MAX) {
         pair.there.run(&MirrorCommand::Adopt { name: back.name.clone(), topics: some.to_vec() })?;

@@ -1,6 +1,8 @@
 //! Mirrors as JSON, in the form of `sordini mirror describe --json`.
 
-use super::{Failure, Fence, Final, MirrorOverview, MirrorStatus, Note, PlannedTopic, TopicStatus};
+use super::{
+    Failure, Fence, Final, MirrorOverview, MirrorStatus, Note, PlannedTopic, Severity, TopicStatus,
+};
 use crate::time::rfc3339;
 use serde_json::{Value, json};
 
@@ -35,8 +37,14 @@ pub fn mirror(status: &MirrorStatus) -> Value {
 
 /// A mirror without its topics.
 pub fn summary(status: &MirrorStatus) -> Value {
-    let note =
-        |note: &Note| json!({ "kind": note.kind, "name": text(&note.name), "why": note.why });
+    let note = |note: &Note| {
+        json!({
+            "kind": note.kind, "name": text(&note.name), "why": note.why,
+            "missing": note.severity == Severity::Missing,
+        })
+    };
+    let (warnings, not_copied): (Vec<&Note>, Vec<_>) =
+        status.not_copied.iter().partition(|note| note.severity == Severity::Warning);
     let without = status.without;
     let without = [
         ("offsets", without.offsets),
@@ -56,7 +64,9 @@ pub fn summary(status: &MirrorStatus) -> Value {
         "has_final_offsets": status.has_final_offsets,
         "stop_progress": text(&status.stop_progress), "stop_error": text(&status.stop_error),
         "pause_ms": status.pause_ms,
-        "not_copied": Value::from_iter(status.not_copied.iter().map(note)),
+        "not_copied": Value::from_iter(not_copied.into_iter().map(note)),
+        "warnings": Value::from_iter(warnings.into_iter().map(note)),
+        "missing_topics": status.missing_topics,
     })
 }
 
