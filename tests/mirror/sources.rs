@@ -1,5 +1,8 @@
 //! Sources that are silent, old or faulty, and the in-memory broker as a mirror.
 
+mod proxy;
+mod versions;
+
 use super::{broker, has};
 use crate::process::{DEADLINE, until};
 use crate::shell::{scratch, sordini, text};
@@ -45,11 +48,11 @@ fn mock(max_version: i16, response: &'static [u8]) -> (SocketAddr, Receiver<()>)
 fn a_source_that_is_old_or_sends_too_much_is_explained_and_a_silent_one_delays_nothing() {
     let dir = scratch();
     let new = broker(dir.path(), "new", &[]);
-    let (old, huge, silent) = (mock(9, b""), mock(12, b"\x7f\xff\xff\xff"), mock(12, b""));
+    let (old, huge, silent) = (mock(3, b""), mock(12, b"\x7f\xff\xff\xff"), mock(12, b""));
     let create = |name: &str, address| format!("mirror create {name} --source {address}");
     new.run(&format!("{} --timeout 0", create("silent", silent.0)), "");
     until("a request", || silent.1.try_recv().is_ok());
-    has(&new.refused(&create("ancient", old.0)), &["Metadata version 12", "Kafka 3.9 or later"]);
+    has(&new.refused(&create("ancient", old.0)), &["version of Metadata", "Kafka 2.4 or later"]);
     assert!(old.1.try_recv().is_err());
     has(&new.refused(&create("huge", huge.0)), &["2147483647 bytes, more than the limit"]);
     new.broker.stop();
