@@ -5,6 +5,8 @@ parts:
   rights       the ACLs that the mirror's principal needs
   failures     an undone stop, stray records, lost topics and records, and the way back
   migration    live producers, groups and Kafka Streams move, with kill -9 at each step
+  running      Java and librdkafka clients move without a restart
+  scale        the rate and memory of a first copy; needs an optimized build and 8 GB of disk
 """
 
 import argparse
@@ -16,13 +18,13 @@ import tempfile
 import traceback
 from pathlib import Path
 
-from . import assumptions, failures, rights
+from . import assumptions, failures, rights, running, scale
 from .migration import Migration
-from .source import Source
+from .source import LATEST, Source
 from .steps import say
 from .target import Target
 
-PARTS = ["assumptions", "rights", "failures", "migration"]
+PARTS = ["assumptions", "rights", "failures", "migration", "running", "scale"]
 
 
 def parse() -> argparse.Namespace:
@@ -33,12 +35,15 @@ def parse() -> argparse.Namespace:
     )
     add = parser.add_argument
     add("--program", required=True, help="the sordini binary")
-    add("--only", nargs="+", choices=PARTS, default=PARTS, metavar="PART", help="default: all")
-    add("--kafka-version", default="4.4.0", metavar="V", help="from 3.9.0 on (default: 4.4.0)")
+    text = "default: all but scale"
+    add("--only", nargs="+", choices=PARTS, default=PARTS[:-1], metavar="PART", help=text)
+    text = f"from 2.4.0 on, with ZooKeeper before 3.9 (default: {LATEST})"
+    add("--kafka-version", default=LATEST, metavar="V", help=text)
     add("--kafka-brokers", type=int, choices=(1, 2, 3), default=2, help="default: 2")
     text = "set allow.everyone.if.no.acl.found, and leave some topics without ACLs"
     add("--allow-everyone", action="store_true", help=text)
     add("--no-kills", action="store_true", help="a shorter migration, without faults")
+    add("--partitions", type=int, default=2000, help="of the part scale (default: 2000)")
     add("--dir", type=Path, help="parent of the run's directory")
     args = parser.parse_args()
     for program in (args.program, "openssl", "javac"):
@@ -47,16 +52,18 @@ def parse() -> argparse.Namespace:
     return args
 
 
-def run_part(part: str, directory: Path, source: Source, kills: bool) -> None:
+def run_part(part: str, directory: Path, source: Source, args: argparse.Namespace) -> None:
     if part == "assumptions":
         return assumptions.run(source)
     target = Target(directory / part, source)
     try:
         target.found()
         if part == "migration":
-            Migration(directory / part, source, target, kills).run()
+            Migration(directory / part, source, target, not args.no_kills).run()
+        elif part == "scale":
+            scale.run(source, target, args.partitions)
         else:
-            {"rights": rights, "failures": failures}[part].run(source, target)
+            {"rights": rights, "failures": failures, "running": running}[part].run(source, target)
         target.nodes.check_directories()
         target.check_logs()
     except Exception:
@@ -80,7 +87,7 @@ def main() -> int:
         for part in (part for part in PARTS if part in args.only):
             say(f"== {part}")
             try:
-                run_part(part, directory, source, not args.no_kills)
+                run_part(part, directory, source, args)
             except Exception:
                 traceback.print_exc()
                 failed.append(part)
@@ -88,7 +95,7 @@ def main() -> int:
         print(f"FAILED: {' '.join(error.cmd)}: {error.stdout or ''}{error.stderr or ''}")
         return 1
     finally:
-        source.kill()
+        source.close()
     if failed:
         print(f"FAILED: {', '.join(failed)}; see {directory}")
         return 1

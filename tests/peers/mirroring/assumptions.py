@@ -51,7 +51,7 @@ class Link:
             partition_index=0, current_leader_epoch=-1, timestamp=-1
         )
         topics = [kind(name=topic, partitions=[partition])]
-        request = ListOffsetsRequest[7](replica_id=replica_id, isolation_level=0, topics=topics)
+        request = ListOffsetsRequest[5](replica_id=replica_id, isolation_level=0, topics=topics)
         [found] = self.ask(request).topics[0].partitions
         return found.error_code, found.offset
 
@@ -63,7 +63,7 @@ class Link:
 
         topics = [kind(topic=name, partitions=[at(offset)]) for name, offset in offsets.items()]
         keys = {"session_id": session, "session_epoch": epoch, "topics": topics}
-        return self.ask(FetchRequest[12](max_wait_ms=100, min_bytes=1, **keys))
+        return self.ask(FetchRequest[11](max_wait_ms=100, min_bytes=1, **keys))
 
 
 def create_on_first(source: Source, topic: str) -> None:
@@ -153,4 +153,5 @@ def run(source: Source) -> None:
         log_end(source, link)
         denial(source)
         session(source, link)
-        scram(source, link)
+        if source.has_user_apis:
+            scram(source, link)

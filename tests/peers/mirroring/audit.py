@@ -6,6 +6,7 @@ from itertools import zip_longest
 
 from .clients import Group, Writer
 from .side import COMMITTED, UNCOMMITTED, Acl, Side, fence
+from .source import Source
 from .steps import expect, expect_equal, until
 
 # Keys that each cluster has for itself, by their beginnings.
@@ -70,11 +71,12 @@ def finish_group(target: Side, group: Group) -> None:
     expect_equal(f"the offsets of {group.name}", target.committed(group.name), ends)
 
 
-def compare_topics(source: Side, target: Side, prefix: str) -> None:
+def compare_topics(source: Source, target: Side, prefix: str) -> None:
     topics = source.topics(prefix)
     expect_equal("the topics and their partitions", target.topics(prefix), topics)
     for topic in topics:
-        expect_equal(f"the ID of {topic}", target.topic_id(topic), source.topic_id(topic))
+        if source.has_topic_ids:
+            expect_equal(f"the ID of {topic}", target.topic_id(topic), source.topic_id(topic))
         theirs, ours = source.configs(topic), target.configs(topic)
         expect({"retention.ms", "cleanup.policy"} <= theirs.keys() & ours.keys(), "no configs")
         for key in theirs.keys() & ours.keys():

@@ -61,14 +61,19 @@ def lost_topics(source: Source, target: Target) -> None:
     before = target.read(LOST.values())
     target.mirror("pause", LOST["overtaken"])
     until("the copy is paused", lambda: target.copy(LOST["overtaken"])["state"] == "paused")
+    causes = dict(LOST)
+    if not source.has_topic_ids:
+        # Only its records show it. The pause hides the time when it has too few of them.
+        causes["diverged"] = causes.pop("recreated")
+        target.mirror("pause", LOST["recreated"])
     source.delete(LOST["deleted"])
     source.delete(LOST["recreated"])
     source.create(LOST["recreated"], 1)
     for topic in (LOST["recreated"], LOST["overtaken"]):
         source.write(APP, topic, numbers(100) + numbers(200))
     source.trim(LOST["overtaken"], 0, 2 * RECORDS)
-    target.mirror("resume", LOST["overtaken"])
-    await_failures(target, LOST)
+    target.mirror("resume", LOST["overtaken"], LOST["recreated"])
+    await_failures(target, causes)
     expect_equal("the copies", target.read(LOST.values()), before)
     said = target.refused("stop", LOST["recreated"], "--yes")
     expect("recreated" in said, f"stop does not name the failure: {said}")

@@ -38,6 +38,8 @@ class Migration:
         self.source, self.target, self.kills = source, target, kills
         self.load = Workload(source, target)
         self.streams = streams.Streams(directory, source)
+        # Its exactly-once processing needs KIP-447.
+        self.has_streams = source.is_at_least(2, 5)
 
     def run(self) -> None:
         try:
@@ -59,23 +61,25 @@ class Migration:
         # Where everyone is allowed, the till has no ACL at all.
         for prefix in [SHOP] if source.allows_everyone else [SHOP, TILL]:
             source.add_acls(acls_of_app(prefix) + acls_of_mirror(USER, prefix))
-        source.run("quota", "set", "--user", APP, "producer_byte_rate=50000000")
+        source.set_quota("--user", APP, "producer_byte_rate=50000000")
         # Kafka throttles the first copy with empty responses.
-        source.run("quota", "set", "--user", USER, "consumer_byte_rate=100000")
+        source.set_quota("--user", USER, "consumer_byte_rate=100000")
         self.load.prepare()
         if source.is_at_least(4, 2):
             shares.begin(source)
-        self.streams.start(source)
+        if self.has_streams:
+            self.streams.start(source)
         for client in self.load.clients:
             client.start()
         self.load.freeze_compaction()
         self.await_progress_on_source()
-        say("producers, two groups and Streams work on Kafka")
+        say("the applications work on Kafka")
 
     def await_progress_on_source(self) -> None:
         for client in self.load.clients:
             client.await_progress(self.source)
-        self.streams.await_progress(self.source)
+        if self.has_streams:
+            self.streams.await_progress(self.source)
 
     def copy_first(self) -> None:
         target = self.target
@@ -100,8 +104,14 @@ class Migration:
         source, target = self.source, self.target
         eventually("everything is copied", self.compare_metadata)
         missing = {one["name"] for one in target.status()["not_copied"] if one["kind"] == "user"}
-        expect({APP, USER} <= missing, f"describe lists only these users as missing: {missing}")
+        if source.has_user_apis:
+            expect({APP, USER} <= missing, f"describe lists only these users as missing: {missing}")
         target.add_user(APP)
+        if self.kills and len(source.ports) > 1:
+            say("kill -9 of one Kafka broker")
+            source.running.kill(2)
+            self.await_progress_on_source()
+            target.await_caught_up(SHOP)
         if self.kills:
             target.kill(is_controller=True)
             say("kill -9 of Kafka")
@@ -132,8 +142,8 @@ class Migration:
         source.grow(EVENTS, 3)
         source.configure(ORDERS, {"retention.bytes": "1000000000"})
         source.trim(ARCHIVE, 0, 60)
-        source.run("quota", "set", "--user", APP, "producer_byte_rate=60000000")
-        source.run("quota", "set", "--default-client-id", "consumer_byte_rate=70000000")
+        source.set_quota("--user", APP, "producer_byte_rate=60000000")
+        source.set_quota("--default-client-id", "consumer_byte_rate=70000000")
 
     def compare_metadata(self) -> None:
         source, target = self.source, self.target
@@ -175,11 +185,13 @@ class Migration:
         else:
             target.mirror("stop", *words)
         self.load.late.move()
-        self.streams.stop()
-        self.streams.start(target)
+        if self.has_streams:
+            self.streams.stop()
+            self.streams.start(target)
         self.report_pause(SHOP, self.load.shop)
         self.load.late.await_progress(target)
-        self.streams.await_progress(target)
+        if self.has_streams:
+            self.streams.await_progress(target)
         target.restart()
 
     def stop_with_kills(self, words: list[str]) -> None:
@@ -213,6 +225,14 @@ class Migration:
         until("the cut-over ends", is_over)
         expect_equal("its error", target.status()["stop_error"] or "", "")
 
+    def audit_streams(self) -> None:
+        payments = [one for one, _ in self.load.payments.acknowledged if one.topic == streams.INPUT]
+        count = streams.check_totals(self.target, [one.value for one in payments if one.value])
+        self.streams.stop()
+        say(f"Streams has counted each of {count} payments once")
+        topics = set(self.source.topics(SHOP))
+        expect({streams.CHANGELOG, streams.REPARTITION} <= topics, "Streams has no state")
+
     def audit(self) -> None:
         source, target, load = self.source, self.target, self.load
         for writer in load.shop + load.till:
@@ -226,13 +246,9 @@ class Migration:
         if source.is_at_least(4, 2):
             count = shares.finish(source, target)
             say(f"a share group has continued at Kafka's start offset, with {count} repeats")
-        payments = [one for one, _ in load.payments.acknowledged if one.topic == streams.INPUT]
-        count = streams.check_totals(target, [one.value for one in payments if one.value])
-        self.streams.stop()
-        say(f"Streams has counted each of {count} payments once")
-
+        if self.has_streams:
+            self.audit_streams()
         topics = source.topics(SHOP) | source.topics(TILL)
-        expect({streams.CHANGELOG, streams.REPARTITION} <= set(topics), "Streams has no state")
         for topic in topics:
             copy = target.copy(topic)
             ends = [one["end_offset"] for one in copy["final"]]
@@ -250,4 +266,5 @@ class Migration:
         audit.check_table(target, load.orders, PRICES)
         say(f"each of {count} acknowledged records is stored once, and the table is right")
         self.compare_metadata()
+        target.verify()
         target.mirror("delete")

@@ -32,7 +32,8 @@ def run(source: Source, target: Target) -> None:
     grant_when_named(on_cluster(USER, "DESCRIBE"), "needs Describe on the source's cluster")
     grant_when_named(configs, "needs DescribeConfigs on it")
     grant_when_named(read, "needs Read on the source's topic")
-    grant_when_named(quotas, "needs DescribeConfigs on the source's cluster")
+    if source.has_quota_apis:
+        grant_when_named(quotas, "needs DescribeConfigs on the source's cluster")
     until("describe names the group", lambda: GROUP in target.mirror("describe"), pause=1)
     source.add_acls([groups])
 
@@ -44,7 +45,7 @@ def run(source: Source, target: Target) -> None:
 
     def is_content() -> bool:
         users = {one["name"] for one in target.status()["not_copied"] if one["kind"] == "user"}
-        return USER in users and "needs" not in target.mirror("describe")
+        return (USER in users) == source.has_user_apis and "needs" not in target.mirror("describe")
 
     until("describe lists the users, and needs nothing more", is_content, pause=1)
     target.await_caught_up(PREFIX)

@@ -64,6 +64,11 @@ class Target(Side):
         config = self.source.config_of(user)
         self.mirror("create", "--source", self.source.addresses, "--source-config", config, *words)
 
+    def verify(self, *words: str) -> None:
+        login = ["--source-config", self.source.config_of("admin")]
+        self.mirror("verify", "--full", "--timeout", str(PATIENCE), *login, *words)
+        say("mirror verify --full finds no difference")
+
     def status(self) -> Json:
         self.nodes.check_alive()
         shown = self.mirror("describe", "--json")
