@@ -329,8 +329,8 @@ impl std::fmt::Display for Failure {
             ),
             Cause::Legacy => write!(
                 f,
-                "the source's records at offset {at} predate Kafka 0.11. Let them expire, then \
-                 run `sordini mirror resume --skip`"
+                "the source's records at offset {at} predate Kafka 0.11. Upgrade all nodes here, \
+                 then run `sordini mirror resume`"
             ),
             Cause::Oversized => write!(
                 f,
