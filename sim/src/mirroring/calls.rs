@@ -194,7 +194,10 @@ impl Pair<'_> {
         let Some(call) = self.calls.all.get(&number) else { return };
         let (route, life) = (call.route, ConnId(self.kafka.life));
         let (response, wait) = match route.0 {
-            Caller::Mirror(..) => self.kafka.serve_mirror(self.now, route.2, &call.request),
+            Caller::Mirror(..) => {
+                let (response, wait) = self.kafka.serve_mirror(self.now, route.2, &call.request);
+                (response.map(|body| self.troubles.apply(&self.kafka, &call.request, body)), wait)
+            }
             Caller::Client(_) => self.kafka.serve(self.now, route.2, &call.request),
         };
         let connection = self.calls.connections.get_mut(&route).expect("it has had a call");

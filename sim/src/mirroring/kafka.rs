@@ -9,9 +9,11 @@ mod admin;
 mod checks;
 mod cleaner;
 mod data;
+mod troubles;
 mod versions;
 
 pub(super) use checks::check;
+pub(super) use troubles::Troubles;
 
 use super::Pair;
 use super::calls::{Outage, Request};

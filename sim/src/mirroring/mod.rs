@@ -10,7 +10,7 @@
 //! | `calls` | connections to either cluster, the link's outages, and the adapter of the mirrors |
 //! | `kafka` | a Kafka with lagging high watermarks and ACLs, lone markers and lost tails |
 //! | `client`, `workload` | the requests of clients; producers and groups |
-//! | `operator` | commands, remedies and cut-overs |
+//! | `operator` | commands, remedies and cut-overs; checks of what it is told, and of idle groups |
 //! | `history`, `audit` | what clients were told; the comparison of both clusters with that |
 
 mod acls;
@@ -31,7 +31,7 @@ use bytes::Bytes;
 use calls::{Calls, Outage};
 use client::Client;
 use history::History;
-use kafka::Kafka;
+use kafka::{Kafka, Troubles};
 use sordini_btree::BTreeMap;
 use sordini_core::seam::Fact;
 use std::cell::RefCell;
@@ -78,6 +78,7 @@ struct Pair<'w> {
     /// None if the source is `kafka`.
     old: Option<World>,
     kafka: Kafka,
+    troubles: Troubles,
     story: Mirroring,
     now: Nanos,
     heap: Heap<Due>,
@@ -163,6 +164,7 @@ impl<'w> Pair<'w> {
             history: History::new(has(&["clock_step", "clock_frozen", "clock_drift"])),
             heap: Heap::new(Chance::of(seed, Entity::Node(u32::MAX), Purpose::Ties)),
             calls: Calls::new(outages),
+            troubles: Troubles { refused_topics: story.refused_topics, ..Troubles::default() },
             now: 0,
             ready: BTreeMap::new(),
             awaited: String::new(),

@@ -1,6 +1,8 @@
 //! The operator: creates the mirror, remedies its failures as the manual says, and cuts over.
 
 mod admin;
+mod claims;
+mod groups;
 
 use super::calls::{Outage, PASSWORD};
 use super::client::Client;
@@ -9,7 +11,7 @@ use super::{Side, audit, kafka, workload};
 use crate::failure::Failure;
 use crate::heap::MS;
 use crate::scenario::{Ending, Mirroring};
-use sordini_btree::BTreeSet;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::base::mirror::{Cause, Fence, MirrorCommand, MirrorReply, MirrorStatus};
 use sordini_core::base::mirror::{Phase, TopicEnds, TopicStatus, Without};
 
@@ -24,6 +26,9 @@ struct Operator<'p, 'w> {
     /// The copies that are tiered.
     tiered: BTreeSet<[u8; 16]>,
     has_paused: bool,
+    /// The true offsets of the groups that commit rarely.
+    positions: BTreeMap<&'static str, i64>,
+    sample: claims::Sample,
 }
 
 fn failure(what: String) -> Failure {
@@ -33,8 +38,9 @@ fn failure(what: String) -> Failure {
 pub(super) async fn operate(client: Client<'_, '_>) -> Result<(), Failure> {
     let (story, span) = client.with(|pair| (pair.story.clone(), pair.new.scenario.span));
     client.pair().history.cleans_markers = story.cleans_markers;
+    let (tiered, positions, sample) = Default::default();
     let mut operator =
-        Operator { client, story, side: Side::New, tiered: BTreeSet::new(), has_paused: false };
+        Operator { client, story, side: Side::New, tiered, has_paused: false, positions, sample };
     for (topic, partitions) in [(PLAIN, 2), (TABLE.0, 1), (LEDGERS[0].0, 1), (LEDGERS[1].0, 1)] {
         admin::create_topic(&mut operator.client, topic, partitions).await;
     }
@@ -44,6 +50,15 @@ pub(super) async fn operate(client: Client<'_, '_>) -> Result<(), Failure> {
     operator.start().await?;
     let stop_at = span / 2 + operator.client.below(span / 2);
     operator.follow(stop_at).await?;
+    if operator.story.odd_groups {
+        operator.upset_groups().await?;
+    }
+    if operator.story.denies_output {
+        operator.deny_output().await?;
+    }
+    if operator.story.offline_coordinator {
+        operator.strand_group();
+    }
     let ending = operator.story.ending;
     match ending {
         Ending::None => {}
@@ -111,6 +126,7 @@ impl Operator<'_, '_> {
 
     /// The mirror's status, after the remedies that it calls for.
     async fn look(&mut self, awaited: &str) -> Result<MirrorStatus, Failure> {
+        let asked = self.client.pair().now;
         let status = loop {
             self.client.sleep(POLL_MS).await;
             match admin::describe(&mut self.client, self.side).await {
@@ -118,6 +134,7 @@ impl Operator<'_, '_> {
                 None => self.client.pair().awaited = format!("{awaited}, without a status"),
             }
         };
+        self.check_claims(&status, asked).await?;
         if status.problem.contains("lacks the credentials") && self.client.below(10) == 0 {
             self.run(MirrorCommand::Update {
                 name: NAME.into(),
@@ -140,6 +157,7 @@ impl Operator<'_, '_> {
         let troubled: Vec<_> =
             troubled.map(|t| (&t.topic, t.phase, t.lag_ms, &t.problem)).collect();
         let MirrorStatus { problem, stop_progress, stop_error, not_copied, .. } = &status;
+        let not_copied = &not_copied[..not_copied.len().min(8)];
         self.client.pair().awaited = format!(
             "{awaited}: {problem} {stop_progress} {stop_error} {not_copied:?} {troubled:?}"
         );
@@ -306,7 +324,7 @@ impl Operator<'_, '_> {
         matches!(self.try_run(stop(confirmed)).await, Ok(MirrorReply::Done { .. }))
     }
 
-    /// Cuts over, as often as it takes. Returns when the producers have been told.
+    /// Cuts over, as often as it takes. Returns with the final offsets.
     async fn stop(&mut self) -> Result<(), Failure> {
         self.client.pair().history.is_moving = true;
         let mut timeout_ms = [20, 6000, 6000][self.client.below(3) as usize];
@@ -337,7 +355,7 @@ impl Operator<'_, '_> {
         self.client.sleep(100).await;
         let side = self.side;
         self.client.with(|pair| (pair.history.home, pair.history.is_moving) = (side, false));
-        Ok(())
+        self.check_final_offsets().await
     }
 
     /// An undone cut-over leaves no fence.
@@ -397,6 +415,7 @@ impl Operator<'_, '_> {
             is_whole(status) && status.topics.iter().all(|t| t.failures.is_empty())
         })
         .await?;
+        self.check_forced_plan().await?;
         self.client.with(|pair| (pair.calls.is_source_lost, pair.history.is_moving) = (true, true));
         let status = loop {
             let status = self.look("a forced cut-over").await?;
@@ -420,6 +439,7 @@ impl Operator<'_, '_> {
     async fn reverse(&mut self) -> Result<(), Failure> {
         let status = self.wait("the final offsets", |_, status| status.has_final_offsets).await?;
         self.run(MirrorCommand::Release { name: NAME.into(), patterns: Vec::new() }).await?;
+        self.leave_group_behind().await;
         self.side = Side::Old;
         self.client.pair().history.is_reversed = true;
         self.create().await?;

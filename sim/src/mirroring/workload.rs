@@ -290,12 +290,7 @@ async fn consume(mut client: Client<'_, '_>, group: &'static str) -> Result<(), 
             let history = &pair.history;
             let is_lost = pair.calls.is_source_lost || !history.forced.is_empty();
             let is_old = has_moved && found < last && (is_lost || history.warned.contains(group));
-            // A group that never moved gets its older offset back from the new cluster.
-            let is_left_behind = group == STAYER && history.is_reversed && found < last;
-            is_old
-                || is_left_behind
-                || history.has_recopied
-                || history.truncated.contains(&CONSUMED)
+            is_old || history.has_recopied || history.truncated.contains(&CONSUMED)
         });
         if found != last && !doubtful.contains(&found) && !is_excused {
             let what = format!(

@@ -53,6 +53,14 @@ pub struct Mirroring {
     pub cleans_markers: bool,
     /// Whether that Kafka loses the tail of a table, and compacts all that replaces it.
     pub hides_loss: bool,
+    /// For how many topics that Kafka denies DescribeConfigs to the mirror.
+    pub refused_topics: u64,
+    /// Whether it denies Read on a topic for a while, during which a group commits.
+    pub denies_output: bool,
+    /// Whether its groups are deleted, are denied, come back after a trial, and move in a pause.
+    pub odd_groups: bool,
+    /// Whether one of its group coordinators is offline at the cut-over.
+    pub offline_coordinator: bool,
 }
 
 impl Mirroring {
@@ -74,8 +82,16 @@ impl Mirroring {
             stale_broker: table.flag("stale_broker")?.unwrap_or(false),
             hides_loss: table.flag("hides_loss")?.unwrap_or(false),
             cleans_markers: table.flag("cleans_markers")?.unwrap_or(false),
+            refused_topics: table.number("refused_topics", 0..10_000)?.unwrap_or(0),
+            denies_output: table.flag("denies_output")?.unwrap_or(false),
+            odd_groups: table.flag("odd_groups")?.unwrap_or(false),
+            offline_coordinator: table.flag("offline_coordinator")?.unwrap_or(false),
         };
         let Mirroring { is_kafka, ending, losses, hides_fence, .. } = mirroring;
+        let has_troubles = mirroring.refused_topics > 0
+            || mirroring.denies_output
+            || mirroring.odd_groups
+            || mirroring.offline_coordinator;
         if !is_alone {
             return Err(table.bad("a mirror brings its own clients: remove the loads and the tool"));
         } else if is_kafka && (ending == Ending::Reverse || hides_fence) {
@@ -84,6 +100,8 @@ impl Mirroring {
             return Err(table.bad("stale_broker and hides_loss need source = \"kafka\""));
         } else if !is_kafka && mirroring.kafka != kafka::KafkaTraits::default() {
             return Err(table.bad("versions and other traits of a Kafka need source = \"kafka\""));
+        } else if !is_kafka && has_troubles {
+            return Err(table.bad("denials and faults of groups need source = \"kafka\""));
         } else if !is_kafka && losses > 0 {
             return Err(table.bad_at("losses", "losses needs source = \"kafka\""));
         }
@@ -178,6 +196,11 @@ fn story(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
             set!(draft.mirror, stale_broker = chance.odds(1, 3));
             set!(draft.mirror, hides_loss = chance.odds(1, 3));
             set!(draft.mirror, cleans_markers = chance.odds(1, 3));
+            // More than one request for configs takes.
+            let refused = if chance.odds(1, 16) { 510 } else { *chance.pick(&[0, 0, 2]) };
+            set!(draft.mirror, refused_topics = refused, odd_groups = chance.odds(1, 4));
+            set!(draft.mirror, denies_output = chance.odds(1, 6));
+            set!(draft.mirror, offline_coordinator = chance.odds(1, 4));
             kafka::draw(chance, draft);
         }
         false => {
