@@ -123,7 +123,8 @@ impl Node {
             let config = replicas.metadata.topic_config(config, topic);
             config.cleanup_compact.then_some(config.delete_retention_ms)
         };
-        let cluster = Cluster { metadata, config, may_propose, tombstone_retention_ms };
+        let committed = replicas.metadata.end();
+        let cluster = Cluster { metadata, committed, config, may_propose, tombstone_retention_ms };
         let Some(mut proposals) = self.mirrors.direct(&mut self.source_port, cluster) else {
             return;
         };

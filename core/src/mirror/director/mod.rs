@@ -45,6 +45,8 @@ use watch::Watch;
 pub(crate) struct Cluster<'a> {
     /// With the uncommitted records.
     pub metadata: &'a Metadata,
+    /// The end of the committed ones, which operators see.
+    pub committed: Offset,
     pub config: &'a BrokerConfig,
     /// Whether all earlier decisions are committed, and another one can be appended.
     pub may_propose: bool,

@@ -141,6 +141,8 @@ impl Survey {
                 out.topics = Some(Follow { mirror, wanted, configs: configs? });
                 Ok(Step::Following(Followed::default()))
             }),
+            // A status must not show a complete survey without its topics.
+            Step::Following(followed) if cluster.committed < followed.end => None,
             Step::Following(followed) => {
                 notes.append(&mut followed.notes);
                 // Only progress ends a survey early, or refused topics would starve those behind.

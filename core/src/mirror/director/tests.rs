@@ -33,9 +33,23 @@ fn decide(
 ) -> Proposals {
     let (port, config) = (&mut port_at(ms), &BrokerConfig::default());
     director.on_report(port, metadata, NodeId(1), NodeReport { topics, mirrors: Vec::new() });
-    let cluster =
-        Cluster { metadata, config, may_propose: true, tombstone_retention_ms: &|_| None };
-    director.advance(port, cluster, std::iter::empty())
+    director.advance(port, cluster(metadata, config), std::iter::empty())
+}
+
+fn cluster<'a>(metadata: &'a Metadata, config: &'a BrokerConfig) -> Cluster<'a> {
+    let committed = metadata.end();
+    Cluster { metadata, committed, config, may_propose: true, tombstone_retention_ms: &|_| None }
+}
+
+#[test]
+fn a_survey_is_complete_only_once_its_topics_are_committed() {
+    let (all, config, mut survey) = (metadata(&[]), BrokerConfig::default(), Survey::default());
+    survey.on_followed(Followed { end: all.end(), ..Followed::default() });
+    for committed in [Offset(0), all.end()] {
+        let cluster = Cluster { committed, ..cluster(&all, &config) };
+        survey.advance(&mut port_at(0), cluster, &mut Proposals::default(), &source());
+        assert_eq!(survey.completed.is_some(), committed == all.end());
+    }
 }
 
 #[test]

@@ -13,6 +13,7 @@ use crate::metadata::{Metadata, MetadataRecord, Resource, TopicId};
 use crate::mirror::port::{Source, error_text};
 use crate::mirror::view::{NO_ID, View};
 use sordini_btree::BTreeMap;
+use sordini_log::Offset;
 use sordini_mutant::mutant;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_configs::{DescribeConfigsResponse, DescribeConfigsResult};
@@ -111,6 +112,8 @@ pub(crate) struct Followed {
     pub(super) has_created: bool,
     /// Whether some topics did not fit the batch.
     pub(super) has_more: bool,
+    /// The end of the metadata after its records.
+    pub(super) end: Offset,
 }
 
 impl Follow {
@@ -151,7 +154,7 @@ impl Follow {
         if !without.offsets && admin.metadata().topic(OFFSETS_TOPIC).is_none() {
             _ = admin.create_internal_topic(OFFSETS_TOPIC);
         }
-        Followed { mirror, notes, has_created, has_more }
+        Followed { mirror, notes, has_created, has_more, end: admin.metadata().end() }
     }
 }
 
