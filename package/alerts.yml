@@ -319,6 +319,24 @@ groups:
           description: "`sordini mirror describe` shows the lag and what delays the copy."
           runbook_url: docs/runbook.md#mirrorfailed-mirrorlagging
 
+      - alert: SordiniMirrorTopicsMissing
+        expr: max by (job, mirror) (sordini_mirror_missing_topics) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} does not copy {{ $value }} topics"
+          description: "`sordini mirror describe` names them, with the cause and the remedy."
+          runbook_url: docs/runbook.md#mirrortopicsmissing-mirrorgroupsmissing
+
+      - alert: SordiniMirrorGroupsMissing
+        expr: max by (job, mirror) (sordini_mirror_missing_groups) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} does not copy {{ $value }} groups"
+          description: "`sordini mirror describe` names them, with the cause and the remedy."
+          runbook_url: docs/runbook.md#mirrortopicsmissing-mirrorgroupsmissing
+
       - alert: SordiniMirrorStrays
         expr: max by (job, mirror) (sordini_mirror_stray_offsets) > 0
         labels: {severity: critical}

@@ -483,6 +483,23 @@ tests:
           - {labels: '{alertname="SordiniMirrorLagging"}', value: 1}
           - {labels: '{alertname="SordiniMirrorFenceLeft"}', value: 1}
 
+  - name: a mirror lacks a topic and a group for long
+    interval: 1m
+    input_series:
+      - series: sordini_mirror_missing_topics{job="s", instance="a", mirror="old"}
+        values: 1x20
+      - series: sordini_mirror_missing_groups{job="s", instance="a", mirror="old"}
+        values: 1x20
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="SordiniMirrorTopicsMissing"}', value: 1}
+          - {labels: '{alertname="SordiniMirrorGroupsMissing"}', value: 1}
+
   - name: a mirrored partition fails, a topic lags, and the source takes stray records
     interval: 1m
     input_series:

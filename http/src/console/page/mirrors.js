@@ -25,6 +25,7 @@ import {
  * @property {string | null} stop_progress
  * @property {string | null} stop_error
  * @property {Omission[]} not_copied
+ * @property {Omission[]} warnings
  */
 /**
  * @typedef {object} State
@@ -80,6 +81,12 @@ const OMISSION_COLUMNS = [
   ["Reason", (one) => one.why, "wide"],
 ];
 
+/** @type {Column<Omission>[]} */
+const WARNING_COLUMNS = [
+  ["About", (one) => `${one.kind} ${one.name ?? ""}`],
+  ["Warning", (one) => one.why, "wide"],
+];
+
 /** @param {import("./route.js").Route} route */
 export function mirrorsView(route) {
   const { filter, page } = route.query;
@@ -133,6 +140,7 @@ function summary(mirror) {
     ]),
     firstCopy(mirror, mirror.name),
     mirror.not_copied.length > 0 && table("Not copied", mirror.not_copied, OMISSION_COLUMNS),
+    mirror.warnings.length > 0 && table("Warnings", mirror.warnings, WARNING_COLUMNS),
   );
 }
 
