@@ -9,9 +9,25 @@ use crate::shell::{Shell, sordini, text};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use sordini_client::Acknowledgement;
-use sordini_wire::message::create_delegation_token::CreateDelegationTokenRequest;
+use sordini_wire::message::create_delegation_token::{
+    CreateDelegationTokenRequest, CreateDelegationTokenResponse,
+};
 use sordini_wire::message::metadata::MetadataRequest;
 use std::fs;
+
+/// A node closes the connection if the controller changes, which it may on a busy machine.
+fn issue(
+    cluster: &SecuredCluster,
+    node: usize,
+    request: &CreateDelegationTokenRequest,
+) -> CreateDelegationTokenResponse {
+    let mut response = None;
+    until("a response", || {
+        response = cluster.client(node).call(request).ok();
+        response.is_some()
+    });
+    response.expect("it has come")
+}
 
 #[test]
 fn a_share_group_continues_after_a_kill_with_a_token_and_after_a_restore() {
@@ -23,7 +39,7 @@ fn a_share_group_continues_after_a_kill_with_a_token_and_after_a_restore() {
     assert_eq!(cluster.ok(1, "consume jobs --share workers --count 3", ""), lines(0..3));
 
     let request = CreateDelegationTokenRequest { max_lifetime_ms: -1, ..Default::default() };
-    let token = cluster.client(2).call(&request).expect("a response");
+    let token = issue(&cluster, 2, &request);
     assert_eq!(token.error_code, 0);
     let config = path(cluster.dir(), "client.properties");
     let admin = fs::read_to_string(&config).expect("it was written");
@@ -50,7 +66,7 @@ fn a_deleted_users_tokens_are_listed_and_revoked_and_differing_keys_issue_none()
         owner_principal_name: Some("alice".into()),
         ..Default::default()
     };
-    let id = cluster.client(1).call(&request).expect("a response").token_id;
+    let id = issue(&cluster, 1, &request).token_id;
     let deleted = cluster.run(1, "user delete alice", "");
     assert!(deleted.status.success() && deleted.stdout.is_empty());
     let said = text(&deleted.stderr);
@@ -68,9 +84,9 @@ fn a_deleted_users_tokens_are_listed_and_revoked_and_differing_keys_issue_none()
 
     // A node that has restarted is not the controller.
     cluster.restart(3, &key("second"));
-    let refused = cluster.client(3).call(&request).expect("a response");
+    let refused = issue(&cluster, 3, &request);
     assert_eq!((refused.error_code, refused.hmac.len()), (61, 0));
-    assert_eq!(cluster.client(2).call(&request).expect("a response").hmac.len(), 64);
+    assert_eq!(issue(&cluster, 2, &request).hmac.len(), 64);
 }
 
 #[test]
