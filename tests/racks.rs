@@ -128,3 +128,29 @@ fn a_consumer_is_sent_to_the_replica_in_its_rack() {
     let there = &answer.node_endpoints[0];
     assert_eq!(format!("{}:{}", there.host, there.port), listen[leader as usize - 1]);
 }
+
+#[test]
+fn a_fetch_from_the_nodes_own_rack_has_the_configured_pace() {
+    let dir = crate::shell::scratch();
+    let keys = ["--set", SELECTOR, "--set", "broker.rack=a", "--set", "fetch.pace.us=200000"];
+    let shell = crate::shell::Shell { broker: Broker::start(dir.path(), &keys) };
+    shell.ok("topic create orders --partitions 101");
+    shell.fed("produce orders --partition 0", "x\n");
+    let partition = |partition| FetchPartition {
+        partition,
+        partition_max_bytes: 1 << 20,
+        ..Default::default()
+    };
+    let partitions = (0..101).map(partition).collect();
+    let request = FetchRequest {
+        rack_id: "a".into(),
+        topics: vec![FetchTopic { topic: "orders".into(), partitions, ..Default::default() }],
+        max_wait_ms: 10_000,
+        min_bytes: 1,
+        ..Default::default()
+    };
+    let began = Instant::now();
+    let response: FetchResponse = wire(&shell.broker).ask(&request, 11).expect("a response");
+    assert!(has_records(&response.responses[0].partitions[0]));
+    assert!(began.elapsed() >= Duration::from_millis(150), "it was not held");
+}

@@ -255,6 +255,7 @@ impl Setup {
             limits: Limits {
                 request_bytes_max: config.request_bytes_max,
                 fetch_bytes_max: config.fetch_bytes_max,
+                fetch_pace_us: config.fetch_pace_us.into(),
                 fetch_sessions_max: config.fetch_sessions_max as usize,
                 check_bytes_max: self.memory.validation_bytes(),
                 dedupe_bytes_max: self.memory.dedupe_bytes(),

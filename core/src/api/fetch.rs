@@ -93,7 +93,10 @@ pub fn handle(
     }
     let mut layout: Option<Layout> = None;
     if session.epoch != 0 {
-        let may_be_idle = session.epoch < 0 && !is_racked && !is_throttled;
+        let may_redirect = is_racked
+            && node.replicas.partitions.is_clustered()
+            && node.config().rack.as_deref() != Some(&*request.rack_id);
+        let may_be_idle = session.epoch < 0 && !may_redirect && !is_throttled;
         let split = may_be_idle.then(|| split_idle(node, ctx, call, &request)).flatten();
         (session.targets, layout) = split.unwrap_or_else(|| (targets(&request, by_id), None));
         if let Some(layout) = &mut layout {

@@ -94,6 +94,8 @@ pub struct BrokerConfig {
     pub request_bytes_max: u32,
     /// `fetch.max.bytes`: largest answer to a fetch that has more to give.
     pub fetch_bytes_max: u32,
+    /// `fetch.pace.us`.
+    pub fetch_pace_us: u32,
     /// `max.incremental.fetch.session.cache.slots`: fetch sessions kept.
     pub fetch_sessions_max: u32,
     /// The limits on connections, until dynamic settings change them.
@@ -356,6 +358,7 @@ impl BrokerConfig {
                 .unwrap_or(i16::MAX),
             request_bytes_max: small("socket.request.max.bytes"),
             fetch_bytes_max: small("fetch.max.bytes"),
+            fetch_pace_us: small("fetch.pace.us"),
             fetch_sessions_max: small("max.incremental.fetch.session.cache.slots"),
             connections,
             connections_idle_ms_max: u64::try_from(number("connections.max.idle.ms")).ok(),

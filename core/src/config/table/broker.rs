@@ -145,6 +145,8 @@ pub const BROKER: &[Row] = &[
         "Highest feature level that this node supports, as if it ran an earlier release."),
     row("fetch.max.bytes", Int, Some("57671680"), Min(1024), ReadOnly, "1024",
         "Upper bound in bytes on a Fetch response, whatever the client requests."),
+    row("fetch.pace.us", Int, Some("20"), Min(0), ReadOnly, "0",
+        "Microseconds for which each idle partition delays a small response to a Fetch without a session. 0 turns pacing off."),
     row("group.consumer.assignors", List, Some("uniform,range"), Each(ASSIGNORS), ReadOnly, "range",
         "Server-side assignors available to consumer-protocol groups (KIP-848). The first is used if no member requests one."),
     row("group.consumer.heartbeat.interval.ms", Int, Some("5000"), Min(1), ReadOnly, "",

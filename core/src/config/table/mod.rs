@@ -261,7 +261,7 @@ impl Row {
             || super::balance::is_key(self.name)
             || self.name.starts_with("errors.deadletterqueue.")
             || matches!(self.name, "deletion.protection" | "internal.segment.bytes")
-            || matches!(self.name, "machine.nodes" | "num.disk.read.threads")
+            || matches!(self.name, "fetch.pace.us" | "machine.nodes" | "num.disk.read.threads")
             || self.name.starts_with("journal.")
             || self.name.starts_with("mirror.")
             || self.name.starts_with("rest.")
