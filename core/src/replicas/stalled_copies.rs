@@ -28,13 +28,37 @@ impl StalledCopies {
     ) -> bool {
         let (log, replica) = (partition.log, &partition.replicated.replica);
         let members = &replica.hard().configuration;
+        // The survivor of two serves nobody until it is copied, and its copy acknowledges nothing.
+        let follows = replica.standing().leader.is_some_and(|id| id != replica.me());
+        if members.voters.len() <= 2
+            && members.voters.contains(&replica.me())
+            && !follows
+            && partition.leads().is_none()
+        {
+            let copies = replica.followers().iter().filter(|f| members.incoming.contains(&f.id));
+            let position = (members.version, copies.map(|copy| copy.next).min());
+            return self.stands_still(log, position, config, now);
+        }
         let learners = replica.followers().iter().filter(|f| members.learners.contains(&f.id));
         let slowest = learners.min_by_key(|learner| learner.ack.held);
         let Some(slowest) = slowest.filter(|_| partition.leads().is_some()) else { return false };
         let position = (members.version, slowest.ack.held);
-        let last = self.0.entry(log).or_insert((position, now));
         let is_complete = slowest.ack.held >= Some(replica.high_watermark());
-        if position != last.0 || is_complete || throttle.holds(log, slowest.id) && !is_corrupt {
+        if is_complete || throttle.holds(log, slowest.id) && !is_corrupt {
+            self.0.remove(&log);
+        }
+        self.stands_still(log, position, config, now)
+    }
+
+    fn stands_still(
+        &mut self,
+        log: LogId,
+        position: Position,
+        config: &BalanceConfig,
+        now: Mono,
+    ) -> bool {
+        let last = self.0.entry(log).or_insert((position, now));
+        if position != last.0 {
             *last = (position, now);
         }
         now.ms_since(last.1) >= config.watch_ms().max(STALL_MS_MIN)

@@ -255,7 +255,9 @@ impl Round {
             isr.is_some_and(|isr| !isr.contains(node)) && view.balancer.watch.of(*node).is_up
         };
         // A report may be older than the end of its copy.
-        let is_stalled = load.is_stalled && !partition.members.learners.is_empty();
+        let is_stalled = load.is_stalled
+            && (!partition.members.learners.is_empty()
+                || view.metadata.sole_source(partition).is_some());
         let facts = goals::Partition {
             wanted: Some(count.clamp(shared.replicas_min, shared.replicas_max)),
             bytes_max: keys.and_then(|k| bytes_max(k, rate, view.local.config.retention_check_ms)),
