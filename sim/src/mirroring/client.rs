@@ -6,6 +6,7 @@ use super::history::Place;
 use super::{Due, Pair, Side};
 use bytes::Bytes;
 use sordini_btree::BTreeMap;
+use sordini_core::base::commands::{CommandRequest, CommandResult};
 use sordini_wire::batch::{Batch, split_prefix};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
@@ -99,6 +100,24 @@ impl<'p, 'w> Client<'p, 'w> {
         };
         let body = self.exchange(side, node, request).await?;
         Some(R::decode(&mut Reader::new(body), version).expect("a broker's response can be read"))
+    }
+
+    /// Sends a command to any node, as its own API or as format 5's programs do.
+    pub async fn command(&mut self, side: Side, sent: &CommandRequest) -> Option<CommandResult> {
+        let node = self.locate(side, Server::Any).await?;
+        let command = &sent.command;
+        let (key, version) =
+            if self.below(2) == 0 { (command.key(), 0) } else { (command.carrier(), 2) };
+        let body = sent.encode(key, version).expect("its names are short");
+        let request = Request { key: key.0, version, body, timeout_ms: TIMEOUT_MS };
+        let body = self.exchange(side, node, request).await?;
+        let result = command.decode_response(key, version, &mut Reader::new(body));
+        let result = result.ok().flatten().expect("a command gets a reply or an error");
+        if let Err(error) = &result {
+            let row = sordini_core::api::row(key.0).expect("a served API");
+            assert!(row.errors.contains(&error.code.0), "{key} must not return {error:?}");
+        }
+        Some(result)
     }
 
     async fn locate(&mut self, side: Side, server: Server) -> Option<u32> {

@@ -4,8 +4,8 @@ use crate::mirroring::client::{Client, Server, checked};
 use crate::mirroring::history::PLAIN;
 use crate::mirroring::{Side, kafka};
 use bytes::Bytes;
-use sordini_core::base::mirror::{CREDENTIALS_TAG, MirrorCommand, MirrorOverview, MirrorReply};
-use sordini_core::base::mirror::{MirrorStatus, from_tags, to_tags};
+use sordini_core::base::commands::{Command, CommandReply, CommandRequest};
+use sordini_core::base::mirror::{MirrorCommand, MirrorOverview, MirrorReply, MirrorStatus};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
@@ -16,9 +16,7 @@ use sordini_wire::message::create_topics::{
 use sordini_wire::message::delete_topics::{
     DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
-use sordini_wire::message::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
 use sordini_wire::message::incremental_alter_configs as alter;
-use sordini_wire::message::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use sordini_wire::primitive::{Str, Uuid};
 
 const TIMEOUT_MS: i32 = 1000;
@@ -32,22 +30,13 @@ pub(super) async fn command(
     command: &MirrorCommand,
     password: Option<&'static [u8]>,
 ) -> Option<Result<MirrorReply, String>> {
-    let mut unknown_tags = to_tags(command);
-    password
-        .into_iter()
-        .for_each(|password| unknown_tags.insert(CREDENTIALS_TAG, Bytes::from_static(password)));
-    let request =
-        UpdateFeaturesRequest { timeout_ms: TIMEOUT_MS, unknown_tags, ..Default::default() };
-    let read = |response: UpdateFeaturesResponse| match ErrorCode(response.error_code) {
-        ErrorCode::NONE => {
-            Ok(Ok(from_tags(&response.unknown_tags).expect("a command has a reply")))
-        }
-        ErrorCode::INVALID_REQUEST => {
-            Ok(Err(response.error_message.as_deref().unwrap_or_default().to_owned()))
-        }
-        code => Err(code.0),
+    let credentials = password.map(Bytes::from_static);
+    let request = CommandRequest::new(Command::Mirror(command.clone()), credentials, TIMEOUT_MS);
+    let reply = match client.command(side, &request).await? {
+        Ok(CommandReply::Mirror(reply)) => Ok(reply),
+        Err(error) if !error.code.is_retriable() => Err(error.message),
+        _ => return None,
     };
-    let reply = client.call((side, Server::Any), 1, &request, read).await.ok()?;
     // A new cluster reaches its level by itself, so the operator only tries again.
     if reply.as_ref().is_err_and(|why| why.contains("needs feature level")) {
         return None;
@@ -56,11 +45,11 @@ pub(super) async fn command(
 }
 
 async fn overview(client: &mut Client<'_, '_>, side: Side) -> Option<MirrorOverview> {
-    let request = DescribeQuorumRequest { unknown_tags: to_tags(&()), ..Default::default() };
-    let read = |response: DescribeQuorumResponse| {
-        checked(response.error_code, from_tags(&response.unknown_tags))
-    };
-    client.call((side, Server::Any), 2, &request, read).await.ok()?
+    let request = CommandRequest::new(Command::DescribeMirrors, None, TIMEOUT_MS);
+    match client.command(side, &request).await? {
+        Ok(CommandReply::DescribeMirrors(overview)) => Some(overview),
+        _ => None,
+    }
 }
 
 pub(super) async fn describe(client: &mut Client<'_, '_>, side: Side) -> Option<MirrorStatus> {
