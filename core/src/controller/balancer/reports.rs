@@ -44,7 +44,8 @@ pub(super) struct Latency {
     excessive_since: Option<Mono>,
     /// Whether that has lasted long enough for a mark.
     pub is_lasting: bool,
-    /// Whether the latest value is too high, however old it is.
+    /// Whether the latest value, however old, is above the limit and the peers'. That keeps a mark,
+    /// which would otherwise end whenever the peers are busy.
     pub is_high: bool,
     /// When it was last excessive, from being lasting until it has been normal for as long.
     suspect_at: Option<Mono>,
@@ -75,8 +76,8 @@ impl Latency {
         let usual = all.get(middle + usize::from(all[middle] >= value)).filter(|_| all.len() > 1);
         self.usual = usual.copied().unwrap_or(value);
         let stands_out = value > (SLOW_FACTOR * self.usual).min(self.usual.saturating_add(lead));
-        self.is_high = value > limit && mutant!(V07, stands_out, true);
-        let is_excessive = self.is_high && is_fresh(at);
+        self.is_high = value > limit.max(self.usual);
+        let is_excessive = value > limit && mutant!(V07, stands_out, true) && is_fresh(at);
         self.excessive_since = is_excessive.then_some(self.excessive_since.unwrap_or(at));
         self.is_lasting =
             self.excessive_since.is_some_and(|since| at.ms_since(since) >= lasting_ms);
@@ -385,5 +386,24 @@ impl Balancer {
             free.entry(node).and_modify(|free| *free -= bytes);
         }
         fits
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn less_keeps_a_mark_than_begins_one() {
+        for (own, peers, begins, keeps) in [
+            (200, 20, true, true),
+            (200, 60, false, true),
+            (200, 200, false, false),
+            (40, 1, false, false),
+        ] {
+            let mut latency = Latency { latest: Some((own, Mono(0))), ..Latency::default() };
+            latency.judge(&[peers, peers, own], (50, u64::MAX), 0, |_| true);
+            assert_eq!((latency.is_excessive(), latency.is_high), (begins, keeps), "{own} {peers}");
+        }
     }
 }
