@@ -36,6 +36,8 @@ pub fn start(format: LogFormat, level: Option<&str>) -> anyhow::Result<()> {
         true => filter,
         false => filter.add_directive("rustls=off".parse()?),
     };
+    // ureq traces the bytes of its requests and responses, which have secrets and tokens.
+    let filter = filter.add_directive("ureq=off".parse()?);
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
     // Otherwise a line that cannot be written is reported with `eprintln!`, which panics.
     let lines = lines.log_internal_errors(false);
