@@ -8,6 +8,7 @@
 //! in its place.
 
 use super::Controller;
+use super::resizing::is_healthy;
 use crate::context::Local;
 use crate::metadata::{MetadataRecord, Partition, PartitionId};
 use crate::peers::Peers;
@@ -53,7 +54,14 @@ impl Controller {
             && !has_conflicts;
         let is_current = replica.durable().configuration.version == version;
         let source = replicas.metadata.sole_source(partition);
-        let source = source.filter(|_| partition.members.voters.len() == 2);
+        // A node that is marked as lost may be serving. Retiring its replica would take a working
+        // partition offline for the whole copy, which the usual steps do not.
+        let isr = replica.standing().leader.and_then(|_| replicas.leaders.isr(own.log));
+        let serves = |node: &NodeId| {
+            isr.is_some_and(|isr| isr.contains(node)) && is_healthy(replicas, local, peers, *node)
+        };
+        let nodes = &partition.replicas;
+        let source = source.filter(|_| nodes.len() == 2 && !nodes.iter().all(serves));
         if replicas.metadata.survivor(partition).or(source) == Some(replica.me())
             && is_sound
             && mutant!(A05, is_current, false)

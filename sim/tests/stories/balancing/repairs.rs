@@ -145,3 +145,24 @@ fn a_retired_replica_keeps_its_records_if_the_survivor_loses_its_disk() {
     assert_eq!(cluster.leader(), None, "the empty replacement must not lead");
     assert_eq!(cluster.replica(4).map(|replica| replica.end().0), Some(1));
 }
+
+#[test]
+fn a_working_pair_stays_online_while_its_lost_node_is_replaced() {
+    let mut cluster = four_nodes(&[3, 2]);
+    for node in [0, 1] {
+        cluster.set(Resource::broker(Some(NodeId(node))), "cordoned.log.dirs", "*");
+    }
+    for _ in 0..7 {
+        cluster.kill(&[2]);
+        cluster.run(2500);
+        cluster.boot(2, true);
+        cluster.run(600);
+    }
+    cluster.until("a leader", 1000, |cluster| cluster.leader().is_some());
+    assert!(cluster.is_lost(2));
+    cluster.set(Resource::broker(Some(NodeId(0))), "cordoned.log.dirs", "");
+    cluster.until("node 2 is replaced", 4000, |cluster| {
+        assert_eq!(cluster.replicas("t").len(), 2, "a serving replica was retired");
+        cluster.replicas("t") == [3, 0]
+    });
+}
