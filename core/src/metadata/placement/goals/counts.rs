@@ -19,6 +19,9 @@ pub(super) struct Counts {
     seen: BTreeMap<(usize, usize), i128>,
     /// The sources and targets between which nothing can move.
     exhausted: BTreeSet<(usize, usize)>,
+    /// By source and target, the last candidates if more may follow. The next search continues
+    /// after them, since passing the unmovable partitions again for each move is quadratic.
+    candidates: BTreeMap<(usize, usize), Vec<(i128, usize)>>,
     has_moved: bool,
 }
 
@@ -86,14 +89,25 @@ impl Planner {
         let sheds = self.outcome.momentum.shedding.contains(&layout.nodes[to].id);
         let percent = if sheds { config.disk_goal_percent() } else { config.disk_max_percent };
         let (room, mut is_full, mut looks) = (layout.room(to, percent), false, 0);
-        let candidates = self.counts.held[from].iter().copied().filter(|&(_, p)| {
+        let earlier = self.counts.candidates.remove(&(from, to)).unwrap_or_default();
+        let next: (i128, usize) = earlier.last().map_or((0, 0), |&(position, p)| (position, p + 1));
+        let held = &self.counts.held[from];
+        let kept = earlier.iter().copied().filter(|one| held.contains(one));
+        let movable = kept.chain(held.range(next..).copied()).filter(|&(_, p)| {
             looks += 1;
             is_full |= room < Some(layout.need(p));
             layout.is_harmless(p, from, to, percent)
         });
+        let candidates: Vec<(i128, usize)> = movable.take(CANDIDATES).collect();
         let gain = |p| layout.of_topic(p, from) - layout.of_topic(p, to);
-        let best = candidates.take(CANDIDATES).min_by_key(|&(_, p)| Reverse(gain(p)));
+        let best = candidates.iter().copied().min_by_key(|&(_, p)| Reverse(gain(p)));
         self.work += looks;
+        if candidates.len() == CANDIDATES {
+            self.counts.candidates.insert((from, to), candidates);
+        } else if !earlier.is_empty() {
+            // Partitions that were passed may have become movable, so the search starts over.
+            return true;
+        }
         let Some((position, p)) = best else {
             self.counts.exhausted.insert((from, to));
             if is_full {

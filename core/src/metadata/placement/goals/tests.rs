@@ -214,3 +214,22 @@ fn counts_obey_pins_and_disks() {
     ];
     check(|c| (c.set(4, State::Down).partitions, c.rules.evens_counts) = (2, true), rows);
 }
+
+#[test]
+fn the_work_of_a_rebalance_is_linear_in_the_partitions() {
+    let work = |partitions: usize| {
+        let Cluster { mut rules, mut nodes, mut facts, .. } = Cluster::new();
+        (rules.evens_counts, facts.bytes) = (true, Some(0));
+        nodes.truncate(4);
+        let mut planner = Planner::new(rules, nodes);
+        for _ in 0..partitions {
+            assert!(planner.add(facts, &[0, 1, 2].map(NodeId), &[], &[]));
+        }
+        let mut budget = isize::MAX;
+        let outcome = planner.advance(&mut budget).expect("a plan");
+        assert!(outcome.after.iter().all(|load| load.replicas as usize == partitions * 3 / 4));
+        isize::MAX - budget
+    };
+    let (small, large) = (work(1000), work(4000));
+    assert!(large < 5 * small, "{small} and {large}");
+}
