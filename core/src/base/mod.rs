@@ -4,6 +4,7 @@ mod backoff;
 pub mod balance;
 pub mod commands;
 mod condition;
+pub(crate) mod coverage;
 pub(crate) mod episodes;
 pub(crate) mod identity;
 mod ids;

@@ -1,25 +1,10 @@
-//! What a ListGroups or ListTransactions response covers.
-//!
-//! Kafka's fields cannot tell an empty list from one that ACLs have filtered, or from that of a
-//! node which has just lost its partitions. A request with an empty [`Tagged`] field gets this too.
+//! The [`Coverage`] of this node's coordinators.
 
 use super::Coordinators;
-use crate::base::store_status::{Tagged, structs};
+pub use crate::base::coverage::Coverage;
 use crate::metadata::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
 use crate::replicas::Replicas;
 use sordini_log::LogId;
-
-/// The part of a coordinators' topic that one response has listed.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Coverage {
-    /// The topic's partition count; 0 if it does not exist.
-    pub partitions: u64,
-    /// The partitions whose coordinators were read.
-    pub listed: Vec<i32>,
-    /// The producers in the request's filter whose open transaction the caller may not describe.
-    pub hidden_producers: Vec<i64>,
-}
 
 impl Coverage {
     pub(crate) fn of_groups(all: &Coordinators, replicas: &Replicas) -> Coverage {
@@ -38,8 +23,4 @@ impl Coverage {
             hidden_producers: Vec::new(),
         }
     }
-}
-
-structs! {
-    Coverage { partitions, listed, hidden_producers }
 }

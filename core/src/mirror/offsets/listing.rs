@@ -2,8 +2,8 @@
 //!
 //! No ListGroups response has an error for the groups whose coordinator is offline.
 
+use crate::base::coverage::Coverage;
 use crate::base::store_status::Tagged;
-use crate::coordinator::coverage::Coverage;
 use crate::metadata::internal::OFFSETS_TOPIC;
 use crate::mirror::view::View;
 use sordini_btree::BTreeSet;

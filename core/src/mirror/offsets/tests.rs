@@ -1,8 +1,8 @@
 use super::listing::Listing;
 use super::*;
+use crate::base::coverage::Coverage;
 use crate::base::mirror::Severity;
 use crate::base::store_status::Tagged;
-use crate::coordinator::coverage::Coverage;
 use crate::group::copied::Kept;
 use crate::metadata::OFFSETS_TOPIC;
 use crate::mirror::fixture::{NAME, port_at};
