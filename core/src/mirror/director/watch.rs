@@ -9,7 +9,7 @@ use crate::mirror::port::{Lane, Line, Port, Source};
 use crate::mirror::view::{self, Absence, Listed, View};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::Mono;
-use sordini_wire::batch::split_prefix;
+use sordini_wire::batch::{legacy, split_prefix};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use sordini_wire::primitive::Uuid;
@@ -200,10 +200,12 @@ impl Watch {
         let (Some(entry), Some(topic)) = (entry, metadata.topic_by_id(id)) else { return };
         let end = entry.finals.get(index as usize).map_or(0, |state| state.end);
         let records = data.records.and_then(|all| all.contiguous()).unwrap_or_default();
+        // The format before Kafka 0.11 has neither markers nor empty batches.
+        let is_legacy = legacy::is_legacy(&records);
         let batches = split_prefix(records).map(|(batches, _)| batches).unwrap_or_default();
         let mut later = batches.iter().filter(|batch| batch.next_offset() > end as i64);
-        let is_stray =
-            later.any(|batch| !batch.attributes().control() && batch.records_count() > 0);
+        let is_stray = is_legacy
+            || later.any(|batch| !batch.attributes().control() && batch.records_count() > 0);
         // What was deleted unseen may have been records.
         if is_stray || data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE.0 {
             let what = format!(
@@ -233,4 +235,25 @@ fn fetch(name: &str, id: [u8; 16], partition: i32, offset: u64) -> FetchRequest 
         ..Default::default()
     }];
     FetchRequest { max_bytes: READ_BYTES, topics, ..Default::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::mirror::fixture::{id_of, metadata, port_at, source};
+    use bytes::Bytes;
+    use sordini_wire::message::fetch::{FetchableTopicResponse, PartitionData};
+
+    #[test]
+    fn a_stray_record_in_the_old_format_is_reported() {
+        let (all, id) = (metadata(&[("t", Phase::Stopped)]), id_of("t"));
+        let message = Bytes::from(legacy::encode(0, 0, Some(1), None, None));
+        let partitions =
+            vec![PartitionData { records: Some(message.into()), ..Default::default() }];
+        let responses = vec![FetchableTopicResponse { partitions, ..Default::default() }];
+        let response = FetchResponse { responses, ..Default::default() };
+        let (mut watch, mut out) = (Watch::default(), Proposals::default());
+        watch.on_records(&mut port_at(0), &all, &mut out, &source(), (id, 0, 1), response);
+        assert_eq!(out.entry(&all, id).map(|entry| entry.strays), Some(1));
+    }
 }
