@@ -50,8 +50,15 @@ impl Absence {
         self.outages = earlier + u32::from(service.is_outage() && !before.is_outage());
     }
 
-    /// The time until the node is lost, if nothing changes. One that is catching up gets a whole
-    /// timeout, since a replacement would have more to copy.
+    /// The node may be catching up, and a replacement would have more to copy.
+    pub fn note_progress(&mut self) {
+        if self.service == Service::Behind {
+            self.lasted_ms = 0;
+        }
+    }
+
+    /// The time until the node is lost, if nothing changes. One that is behind gets a whole
+    /// timeout from its last progress.
     pub fn left_ms(&self, timeout_ms: u64) -> Option<u64> {
         match self.service {
             Service::InSync => None,
@@ -73,6 +80,16 @@ mod tests {
     use super::*;
 
     const TIMEOUT: u64 = 300;
+
+    #[test]
+    fn progress_spares_only_a_node_that_is_behind() {
+        for (service, left_ms) in [(Behind, TIMEOUT), (Stalled, 0), (Down, 0)] {
+            let mut absence = Absence::default();
+            (0..2).for_each(|_| absence.advance(service, TIMEOUT, TIMEOUT, 100));
+            absence.note_progress();
+            assert_eq!(absence.left_ms(TIMEOUT), Some(left_ms), "{service:?}");
+        }
+    }
 
     #[test]
     fn a_node_is_lost_by_its_net_time_out_of_sync() {

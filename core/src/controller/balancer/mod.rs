@@ -141,7 +141,14 @@ impl Controller {
         }
         let config = self.view(replicas, local, peers, now).config;
         let Balancer { watch, term, .. } = &mut self.balancer;
-        term.began.get_or_insert(now.mono);
+        if term.began.is_none() {
+            term.began = Some(now.mono);
+            // Only the previous controller has seen who made progress.
+            let balance = self.proposed.balance();
+            for node in self.proposed.nodes().keys().filter(|node| !balance.is_lost(**node)) {
+                watch.note_progress(*node);
+            }
+        }
         term.config = Some((self.proposed.end(), config));
         term.reports.review(watch, &config, now.mono);
         if !replicas.transfers.has(LogId::METADATA) {
@@ -186,7 +193,11 @@ impl Controller {
 
     /// A slice of a node's report has arrived.
     pub(crate) fn on_load(&mut self, now: Mono, from: NodeId, slice: LoadSlice) {
+        let before = self.balancer.term.reports.stored_bytes(from);
         if self.balancer.term.reports.receive(now, from, slice) {
+            if before.is_some() && self.balancer.term.reports.stored_bytes(from) > before {
+                self.balancer.watch.note_progress(from);
+            }
             self.resizing.on_report();
         }
     }

@@ -149,6 +149,11 @@ impl Reports {
         self.of(node)?.disk()
     }
 
+    /// The bytes of a node's logs, if its report is current.
+    pub fn stored_bytes(&self, node: NodeId) -> Option<u64> {
+        Some(self.of(node)?.logs.as_ref()?.1)
+    }
+
     /// For how long the cluster is known to have been running.
     pub fn uptime_ms(&self, now: Mono) -> u64 {
         self.uptime.map_or(0, |(ms, at)| ms.saturating_add(now.ms_since(at)))

@@ -80,6 +80,12 @@ impl Watch {
         self.nodes.iter()
     }
 
+    pub fn note_progress(&mut self, node: NodeId) {
+        if let Some(seen) = self.nodes.get_mut(&node) {
+            seen.absence.note_progress();
+        }
+    }
+
     pub fn observe(
         &mut self,
         replicas: &Replicas,
