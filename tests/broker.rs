@@ -50,10 +50,15 @@ impl Broker {
     /// Starts a broker through a command that has been prepared.
     pub fn start_by(mut command: Command, listen: &str, data: &Path, args: &[&str]) -> Broker {
         let started = Instant::now();
-        command.args(["serve", "--listen", listen, "--data"]).arg(data).args(args);
+        command.arg("serve");
+        // Several secured listeners take their addresses only from `listeners`.
+        if !listen.is_empty() {
+            command.args(["--listen", listen]);
+        }
+        command.arg("--data").arg(data).args(args);
         let (mut child, line) = serve(command.env("RUST_LOG", "warn"));
         let said = line.strip_prefix("sordini is listening on ");
-        let addr = said.and_then(|rest| rest.split_whitespace().next()).map(str::parse);
+        let addr = said.and_then(|rest| rest.split([' ', ',', '\n']).next()).map(str::parse);
         let Some(Ok(addr)) = addr else {
             let _ = child.kill();
             panic!("expected the broker to say where it listens, it said {line:?}");

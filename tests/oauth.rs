@@ -16,8 +16,10 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
-use sordini_client::{ClientConfig, Cluster, Connection, Security};
+use sordini_client::{ClientConfig, Cluster, Connection, Credentials, Security};
+use sordini_core::auth::accounts::Mechanism;
 use sordini_wire::message::describe_acls::DescribeAclsRequest;
+use sordini_wire::message::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use sordini_wire::message::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use sordini_wire::message::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use std::io::{self, Read, Write};
@@ -155,7 +157,9 @@ fn start(data: &Path, url: &str, more: &[&str], variables: &[(&str, &str)]) -> B
     let args: Vec<&str> = args.chain(more.iter().copied()).collect();
     let mut command = Command::new(PROGRAM);
     command.env_clear().envs(variables.iter().copied());
-    Broker::start_by(command, &reserve().to_string(), data, &args)
+    let has_listeners = more.iter().any(|arg| arg.starts_with("listeners="));
+    let listen = if has_listeners { String::new() } else { reserve().to_string() };
+    Broker::start_by(command, &listen, data, &args)
 }
 
 #[test]
@@ -361,6 +365,50 @@ fn a_connection_renews_its_groups_with_requests_in_flight() {
         let oldest = std::mem::replace(&mut in_flight, link.send(&request, 3).unwrap());
         link.receive::<DescribeAclsRequest>(oldest).unwrap().error_code == 31
     });
+}
+
+#[test]
+fn idle_partitions_of_a_fetch_session_are_authorized_again_for_other_groups() {
+    let (dir, provider) = (scratch(), Provider::start(ok(&key_set(1)), None));
+    let settings = "--topic t:1 --set super.users=Group:ops \
+                    --set sasl.oauthbearer.groups.claim.name=groups";
+    let broker = start(dir.path(), &provider.url(), &Vec::from_iter(settings.split(' ')), &[]);
+    until("the key", || login(&broker, 1).is_some());
+    let address = broker.addr.to_string().parse().unwrap();
+    let fetch = |groups: &[&str], request: FetchRequest| {
+        let token = Credentials::Token(member_token("bob", groups, 1));
+        let security = Security::sasl(None, Mechanism::Bearer, token);
+        let mut link = Connection::open(&address, &security, DEADLINE).unwrap();
+        let handle = link.send(&request, 11).unwrap();
+        link.receive::<FetchRequest>(handle).unwrap()
+    };
+    let partitions = vec![FetchPartition { partition_max_bytes: 1000, ..Default::default() }];
+    let topics = vec![FetchTopic { topic: "t".into(), partitions, ..Default::default() }];
+    let first = FetchRequest { session_epoch: 0, topics, ..Default::default() };
+    let session_id = fetch(&["ops"], first).session_id;
+    let next = |session_epoch| FetchRequest { session_id, session_epoch, ..Default::default() };
+    assert_eq!(fetch(&["ops"], next(1)).error_code, 0);
+    assert_eq!(fetch(&["interns"], next(2)).responses[0].partitions[0].error_code, 29);
+}
+
+#[test]
+fn http_users_have_their_groups_if_any_listener_reads_them() {
+    let (dir, provider) = (scratch(), Provider::start(ok(&key_set(1)), None));
+    let settings = format!(
+        "--http 127.0.0.1:0 --set super.users=Group:ops --set listeners=A://{},B://{} \
+         --set listener.security.protocol.map=A:SASL_PLAINTEXT,B:SASL_PLAINTEXT \
+         --set listener.name.b.oauthbearer.sasl.oauthbearer.groups.claim.name=groups",
+        reserve(),
+        reserve()
+    );
+    let broker = start(dir.path(), &provider.url(), &Vec::from_iter(settings.split(' ')), &[]);
+    until("the key", || login(&broker, 1).is_some());
+    let status = |groups: &[&str]| {
+        let login = format!("Authorization: Bearer {}\r\n", member_token("bob", groups, 1));
+        crate::http::ask(broker.http.expect("a port"), "GET /state", &login, "").0
+    };
+    until("the group", || status(&["ops"]) == 200);
+    assert_eq!(status(&["a"; 257]), 401);
 }
 
 #[test]

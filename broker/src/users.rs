@@ -112,7 +112,15 @@ impl Users {
             let mut connector =
                 self.connector.clone().via(listener, host).with_login(security.clone());
             match Connection::local(&connector, LOGIN_TIMEOUT) {
-                Err(error) if error.is::<AuthenticationFailed>() => continue,
+                Err(error) if error.is::<AuthenticationFailed>() => {
+                    // A listener that ignores the claim would admit the user without groups.
+                    if let Credentials::Token(token) = credentials
+                        && self.bearer(listener, token)?.is_err_and(Groups::is_refusal)
+                    {
+                        return Ok(None);
+                    }
+                    continue;
+                }
                 connected => connected.context("the broker does not accept logins yet")?,
             };
             let identity = match credentials {
@@ -226,7 +234,13 @@ pub(crate) fn methods(
         let mechanisms = listener.sasl.iter().flat_map(|sasl| &sasl.mechanisms);
         mechanisms.map(move |mechanism| (ListenerId(n), *mechanism))
     });
-    methods.collect()
+    let mut methods = Vec::from_iter(methods);
+    // Listeners that read groups come first, so that their deny entries hold over HTTP.
+    methods.sort_by_key(|(listener, mechanism)| {
+        *mechanism != Mechanism::Bearer
+            || config.sasl(*listener).is_none_or(|sasl| sasl.tokens.groups.is_none())
+    });
+    methods
 }
 
 /// Which of `methods` a user who has logged in to `listener` with `login` uses on the inter-broker

@@ -70,6 +70,8 @@ pub fn handle(
     let viewer = || Viewer {
         principal: ctx.request.principal.clone(),
         host: ctx.request.client.host,
+        groups: ctx.request.groups.clone(),
+        origin: ctx.request.origin,
         metadata_end: node.metadata().end(),
         read_committed: options.read_committed,
     };

@@ -66,6 +66,11 @@ impl Groups {
         if is_too_long { Err(TOO_LONG) } else { Ok(Groups::new(names)) }
     }
 
+    /// Whether a token was refused only because its groups cannot be read whole.
+    pub fn is_refusal(why: &str) -> bool {
+        [MISTYPED, TOO_MANY, TOO_LONG, ELSEWHERE].contains(&why)
+    }
+
     /// Those that count at a feature level: none while some node may not know groups.
     pub fn at(&self, level: FeatureLevel) -> Groups {
         if level >= FeatureLevel::ACL_GROUPS { self.clone() } else { Groups::default() }

@@ -10,7 +10,7 @@ mod invariants;
 
 use super::partitions::{IdleIndex, Partitions};
 use super::{Target, TopicKey};
-use crate::auth::Principal;
+use crate::auth::{Groups, Principal};
 use crate::base::RequestId;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono, Offset};
@@ -29,6 +29,10 @@ pub struct Viewer {
     pub principal: Principal,
     /// See above.
     pub host: Option<IpAddr>,
+    /// The principal's groups, which its next token may change.
+    pub groups: Groups,
+    /// The address of the HTTP caller for whom it asks.
+    pub origin: Option<IpAddr>,
     /// The end of the committed metadata, which have the ACLs and the topics.
     pub metadata_end: Offset,
     /// The isolation level.
