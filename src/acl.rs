@@ -1,6 +1,6 @@
 //! `sordini acl`: who may do what.
 
-mod check;
+pub mod check;
 pub mod review;
 
 use crate::cli::BrokerArg;

@@ -75,6 +75,11 @@ impl Settings {
     }
 }
 
+/// Whether the brokers have a groups claim.
+pub fn reads_groups(cluster: &mut Cluster) -> Result<bool> {
+    Ok(Settings::read(cluster)?.reads_groups())
+}
+
 /// Warns if the broker is known to read no groups, so that an ACL for one matches nobody.
 pub fn warn_if_groups_are_unused(cluster: &mut Cluster) {
     // Asking without the permission would leave a denial in the audit log.

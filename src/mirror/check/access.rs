@@ -48,9 +48,10 @@ impl Check {
         }
         let local = self.here.retry(review::enforced)?;
         let local: Vec<Acl> = local.into_iter().map(|(_, acl)| acl).collect();
+        let support = (self.level, self.here.retry(acl::check::reads_groups)?);
         let (own, new) = (&self.own_topics, &self.new_topics());
         let (added, notes) =
-            preview_acls(&self.patterns, &source, &local, own, new, is_open, self.level);
+            preview_acls(&self.patterns, &source, &local, own, new, is_open, support);
         let (total, number) = (count(theirs.len() as u64, "ACL"), added.len());
         self.findings.add(Level::Note, "acls", &format!("{total} on the source, {number} to add"));
         for principal in added.iter().map(|acl| acl.principal.to_string()) {

@@ -12,6 +12,7 @@ use super::{Cluster, Proposals};
 use crate::acl::index::ByResource;
 use crate::acl::{Acl, Grant, Kind, Operation, Pattern};
 use crate::auth::Principal;
+use crate::auth::mechanism::Mechanism;
 use crate::base::mirror::{Note, Phase, from_tags};
 use crate::metadata::mirrors::MirrorChange;
 use crate::metadata::{FeatureLevel, Metadata, MetadataRecord};
@@ -107,7 +108,7 @@ pub fn preview_acls(
     own_topics: &[String],
     new_topics: &[String],
     is_open_by_default: bool,
-    level: FeatureLevel,
+    (level, reads_groups): (FeatureLevel, bool),
 ) -> (Vec<Acl>, Vec<Note>) {
     let mut scope = Scope::new(patterns);
     scope.foreign.0.extend(own_topics.iter().filter(|name| !name.starts_with("__")).cloned());
@@ -115,6 +116,7 @@ pub fn preview_acls(
     let (source, local) = (source.iter().cloned().collect(), local.iter().cloned().collect());
     let mut all =
         Comparison { scope, source, local, is_open_by_default, level, ..Comparison::default() };
+    all.ignores_groups = !reads_groups;
     let mut changes = all.changes();
     let held =
         changes.unprotected.into_iter().filter(|(topic, _)| all.scope.copies.0.contains(topic));
@@ -177,6 +179,9 @@ fn compare(
 ) -> Comparison {
     let authorizer = config.authorizer.as_ref();
     let owned = metadata.mirrors().acls.iter().filter(|(mirror, _)| *mirror == source.name);
+    let mut sasl = config.listeners.iter().filter_map(|listener| listener.sasl.as_ref());
+    let reads_groups =
+        sasl.any(|one| one.mechanisms.contains(&Mechanism::Bearer) && one.tokens.groups.is_some());
     let mut all = Comparison {
         scope: Scope::new(&source.mirror.patterns),
         local: metadata.acls().iter().collect(),
@@ -184,6 +189,7 @@ fn compare(
         has_cut_over: has_cut_over(metadata, source),
         is_open_by_default: authorizer.is_some_and(|one| one.allows_without_acl),
         level: metadata.feature_level(),
+        ignores_groups: !reads_groups,
         ..Comparison::default()
     };
     all.scope.add_topics(metadata, &source.name, new);

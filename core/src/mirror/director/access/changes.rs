@@ -7,6 +7,7 @@
 use super::scope::Scope;
 use crate::acl::index::ByResource;
 use crate::acl::{Acl, Flaw, Kind, Pattern};
+use crate::auth::Principal;
 use crate::base::mirror::Note;
 use crate::metadata::FeatureLevel;
 use sordini_btree::BTreeSet;
@@ -29,6 +30,10 @@ const LAST: &str = "the source has removed it, but without it allow.everyone.if.
                     would open a copy: replace or delete it here";
 const LOCAL: &str = "it applies to a copy, but the source does not have it: review it";
 const TOO_MANY: &str = "too many wildcard ACLs would be copied for each topic: add them here";
+const NO_GROUPS: &str = "it matches no request here: set sasl.oauthbearer.groups.claim.name";
+const DENIES_GROUP: &str = "an ACL of the source denies a group, which has no effect here: set \
+                            sasl.oauthbearer.groups.claim.name on an OAUTHBEARER listener, or \
+                            mirror --without acls";
 
 /// The state of both clusters.
 #[derive(Default)]
@@ -44,6 +49,8 @@ pub(super) struct Comparison {
     /// `allow.everyone.if.no.acl.found` here.
     pub is_open_by_default: bool,
     pub level: FeatureLevel,
+    /// Whether no listener here reads groups from tokens.
+    pub ignores_groups: bool,
 }
 
 /// What to propose, and to report.
@@ -79,6 +86,7 @@ impl Comparison {
         self.add(&copyable, &inside, &mut changes);
         self.remove(&mut changes);
         self.note_flaws(&mut changes);
+        self.note_groups(&mut changes);
         self.note_shared(&mut changes);
         changes
     }
@@ -215,6 +223,19 @@ impl Comparison {
         for acl in &shared {
             changes.note(acl, SHARED);
         }
+    }
+
+    /// Without a groups claim, a copy would be open to those whom the source denies by group.
+    fn note_groups(&self, changes: &mut Changes) {
+        let mut dormant = BTreeSet::<&Pattern>::new();
+        for acl in self.source.iter().filter(|acl| acl.principal.kind == Principal::GROUP) {
+            if self.ignores_groups && acl.flaw(self.level).is_none() {
+                changes.note(acl, NO_GROUPS);
+                dormant.extend((!acl.grant.allows).then_some(&acl.pattern));
+            }
+        }
+        let topics = dormant.into_iter().flat_map(|pattern| self.scope.copies.matching(pattern));
+        changes.unprotected.extend(topics.map(|topic| (topic.clone(), DENIES_GROUP.to_owned())));
     }
 
     fn note_flaws(&self, changes: &mut Changes) {

@@ -13,7 +13,7 @@ fn acl(line: &str) -> Acl {
     let kind = *Kind::ALL.iter().find(|one| one.word() == words[3]).unwrap();
     let (name, is_prefix) = (words[4].replace('+', ""), words[4].ends_with('+'));
     Acl {
-        principal: Principal::user(words[1].to_owned()),
+        principal: Principal::parse(words[1]).unwrap_or(Principal::user(words[1].to_owned())),
         pattern: Pattern { kind, is_prefix, name },
         grant: Grant { host: words[5].into(), operation, allows: words[0] == "allow" },
     }
@@ -113,6 +113,18 @@ fn entries_that_cannot_apply_or_that_the_source_lacks_are_reported() {
     is_noted(&changes, source[1], "IP address");
     is_noted(&changes, "allow old read topic u", "does not have it");
     assert_eq!(Vec::from_iter(changes.unprotected.iter().map(|(topic, _)| topic)), ["t"]);
+}
+
+#[test]
+fn a_copy_waits_while_a_deny_entry_for_a_group_has_no_effect() {
+    let source = ["deny Group:interns read topic t", "allow Group:ops read topic u"];
+    let mut mirror = Comparison { ignores_groups: true, ..mirror(".*", &["t", "u"], &[]) };
+    let changes = mirror.follow(&source);
+    source.iter().for_each(|line| is_noted(&changes, line, "groups.claim.name"));
+    assert_eq!(Vec::from_iter(changes.unprotected.iter().map(|(topic, _)| topic)), ["t"]);
+    mirror.ignores_groups = false;
+    let changes = mirror.follow(&source);
+    assert!(changes.unprotected.is_empty() && changes.notes.is_empty(), "{changes:?}");
 }
 
 fn may_read(all: &BTreeSet<Acl>, topic: &str) -> bool {
