@@ -7,27 +7,40 @@ use crate::config::broker::BrokerConfig;
 use crate::metadata::Metadata;
 
 use sordini_wire::primitive::Str;
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 
 /// What an API asks for: of each group, one is enough. `Create Cluster | Create Topic` is a group.
 pub type Asks = &'static [&'static [(Operation, Kind)]];
 
 /// The first ACL check of a request that was denied, for the log.
 #[derive(Debug, Default)]
-pub struct Denials(OnceCell<(Operation, Kind, Str)>);
+pub struct Denials {
+    first: OnceCell<(Operation, Kind, Str)>,
+    exceed_lookups: Cell<bool>,
+}
 
 impl Denials {
     pub(crate) fn note(&self, operation: Operation, kind: Kind, name: &str) {
-        self.0.get_or_init(|| (operation, kind, Str::message(name)));
+        self.first.get_or_init(|| (operation, kind, Str::message(name)));
+        if !matches!(operation, Operation::Describe | Operation::DescribeConfigs) {
+            self.exceed_lookups.set(true);
+        }
+    }
+
+    /// Whether every denied check, and not only the first, was Describe or DescribeConfigs.
+    pub(crate) fn are_lookups(&self) -> bool {
+        !self.exceed_lookups.get()
     }
 
     pub(crate) fn first(&self) -> Option<&(Operation, Kind, Str)> {
-        self.0.get()
+        self.first.get()
     }
 
     /// The operation and the resource, if any check was denied.
     pub fn take(&mut self) -> Option<String> {
-        self.0.take().map(|(operation, kind, name)| format!("{operation:?} on {kind:?} {name:?}"))
+        self.first
+            .take()
+            .map(|(operation, kind, name)| format!("{operation:?} on {kind:?} {name:?}"))
     }
 }
 

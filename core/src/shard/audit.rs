@@ -3,7 +3,7 @@
 //! The node that serves a request reports it, so a forwarded one appears once.
 
 use super::Shard;
-use crate::acl::Operation;
+use crate::acl::Denials;
 use crate::api::{self, Head, Stop};
 use crate::audit::{AuditEvent, Change, Outcome, changes_from};
 use crate::auth::Principal;
@@ -67,9 +67,11 @@ impl Shard {
         if !matches!(served, Ok(_) | Err(Stop::Close(_))) {
             return;
         }
-        let Some((operation, ..)) = ctx.request.denials.first() else { return };
+        if ctx.request.denials.first().is_none() {
+            return;
+        }
         let header = header(frame);
-        if is_probe(&header, *operation) {
+        if is_probe(&header, &ctx.request.denials) {
             return;
         }
         self.audit.denial(&self.node, ctx, &header);
@@ -210,11 +212,11 @@ fn continues(series: &mut Series, group: &str, origin: Option<&[u8]>, now: Mono)
 
 /// Whether the client does without what it was denied. Any client can claim that, so it never
 /// counts for an attempt to change something or to read records.
-fn is_probe(header: &RequestHeader, denied: Operation) -> bool {
+fn is_probe(header: &RequestHeader, denials: &Denials) -> bool {
     let api = api::row(header.request_api_key).map_or("", |row| row.name);
     let lookups = ["Describe", "List", "Metadata", "OffsetFetch", "FindCoordinator"];
     header.intent().is_probe
-        && matches!(denied, Operation::Describe | Operation::DescribeConfigs)
+        && denials.are_lookups()
         && lookups.iter().any(|word| api.contains(word))
 }
 
@@ -249,6 +251,7 @@ fn event(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::acl::{Kind, Operation};
     use sordini_wire::message::header::Intent;
 
     #[test]
@@ -263,12 +266,16 @@ mod tests {
 
     #[test]
     fn a_probe_hides_only_lookups() {
-        let hides = |key: ApiKey, denied| {
+        let hides = |key: ApiKey, denied: Operation| {
             let mut header = RequestHeader { request_api_key: key.0, ..Default::default() };
             let mut intent = Intent::default();
             intent.is_probe = true;
             header.set_intent(intent);
-            is_probe(&header, denied)
+            // A denied lookup must not cover what follows it in the same request.
+            let denials = Denials::default();
+            denials.note(Operation::Describe, Kind::Topic, "first");
+            denials.note(denied, Kind::Topic, "second");
+            is_probe(&header, &denials)
         };
         assert!(hides(ApiKey::METADATA, Operation::Describe));
         assert!(!hides(ApiKey::METADATA, Operation::Create));
