@@ -156,8 +156,10 @@ fn plan(cluster: &mut Cluster, file: Definitions, args: &ApplyArgs) -> Result<Pl
     let counts =
         BTreeMap::from_iter(topics.iter().map(|(name, all)| (name.clone(), all.len() as i32)));
     let node = cluster.nodes()?.keys().next().copied();
-    let may_list_moves = may_describe_cluster(cluster)?;
-    let moving = if may_list_moves { reassignments(cluster)? } else { BTreeMap::new() };
+    // Moves only refine a warning, and old or hosted brokers do not list them.
+    let may_list_moves = may_describe_cluster(cluster).unwrap_or(false);
+    let moving = if may_list_moves { reassignments(cluster).ok() } else { None };
+    let moving = moving.unwrap_or_default();
     let Plan { mut changes, mut conflicts, mut kept } = Plan::default();
     let mut progress = Progress::pieces(file.topics.len() as u64, "topics");
     for ((name, topic), done) in file.topics.into_iter().zip(0..) {

@@ -63,12 +63,16 @@ fn check(cluster: &mut Cluster, change: &Change) -> Result<()> {
         Change::Quota(quota) => quota.validate(cluster),
         // CreateAcls cannot validate. The plan has checked the entries with the broker's code.
         Change::Acl(_) => {
+            // Kafka has this API from 2.8 on, and some brokers leave the permissions out.
+            if cluster.version::<DescribeClusterRequest>().is_err() {
+                return Ok(());
+            }
             let request = DescribeClusterRequest {
                 include_cluster_authorized_operations: true,
                 ..Default::default()
             };
             let operations = cluster.call(&request)?.cluster_authorized_operations;
-            if operations & (1 << Operation::Alter as i32) != 0 {
+            if operations == i32::MIN || operations & (1 << Operation::Alter as i32) != 0 {
                 return Ok(());
             }
             check_code(ErrorCode::CLUSTER_AUTHORIZATION_FAILED.0, None, || "add ACLs".into())
