@@ -32,7 +32,7 @@ pub struct NodeMarks {
     pub trouble: Option<Mark>,
     /// Whether its replicas move because of that.
     pub is_draining: bool,
-    /// When the last trouble began.
+    /// When the last trouble or loss began.
     pub since_ms: i64,
     /// When it may end, or when it has ended.
     pub until_ms: i64,

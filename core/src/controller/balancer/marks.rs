@@ -307,6 +307,12 @@ impl View<'_> {
             (new.since_ms, new.relapses) = (old.since_ms, old.relapses);
             new.until_ms = if old.trouble.is_some() { self.now.wall.0 } else { old.until_ms };
         }
+        // A refill needs to know of the loss, and waits longer after each repeated one.
+        if new.is_lost && !old.is_lost && new.trouble.is_none() {
+            let is_relapse = old.since_ms != 0 && self.age_ms(old.since_ms) < config.window_ms;
+            new.relapses = if is_relapse { (old.relapses + 1).min(DOUBLINGS_MAX) } else { 0 };
+            new.since_ms = self.now.wall.0;
+        }
         new
     }
 

@@ -107,7 +107,9 @@ impl View<'_> {
                 is_last_resort: is_well
                     && !self.metadata.is_cordoned(id, at_start)
                     && matches!(self.stored(id).trouble, None | Some(Mark::Flapping)),
-                was_marked: self.metadata.balance().marks(id).is_some(),
+                was_marked: marks.since_ms != 0
+                    && (marks.relapses == 0
+                        || seen.is_healthy_for(now, config.cooldown_ms << marks.relapses)),
                 room: None,
             }
         };

@@ -67,7 +67,8 @@ pub struct Node {
     pub is_last_resort: bool,
     /// Whether it cannot use the object store.
     pub lacks_store: bool,
-    /// Whether it has ever been marked, so that repairs may have emptied it.
+    /// Whether it was lost or in trouble, so that repairs may have emptied it. After a relapse, not
+    /// before it has been healthy for longer.
     pub was_marked: bool,
     /// None without a current report.
     pub disk: Option<Disk>,
