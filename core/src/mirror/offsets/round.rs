@@ -29,11 +29,13 @@ use sordini_wire::primitive::Str;
 const GROUPS_MAX: usize = 200;
 /// The position in a partition for which the source has no offset any more.
 const GONE: i64 = -1;
+/// A smaller advance of the copies may be the jitter of reports, ms.
+const PROGRESS_MS: u64 = 500;
 const OFFLINE: &str = "a partition of the source's __consumer_offsets has no available leader";
 const UNKNOWN: &str = "those of an offline coordinator would go unnoticed: grant the mirror's \
                        principal Describe on the source's __consumer_offsets";
-const HELD: &str = "their offsets do not advance while a copy lags, which may have their output. \
-                    A paused copy does not count";
+const HELD: &str = "their offsets do not advance while a copy stalls, which may have their \
+                    output. A paused copy does not count";
 
 /// Groups by the address of their coordinator.
 type Placed = BTreeMap<String, Vec<Str>>;
@@ -54,8 +56,8 @@ enum Step {
     Checking,
     /// When the leaders here are asked again, and until when.
     Clamping(Mono, Mono),
-    /// Until when it waits for all copies to catch up.
-    Holding(Mono),
+    /// It waits for all copies to catch up.
+    Holding,
     Storing,
 }
 
@@ -104,6 +106,8 @@ pub(super) struct Round {
     waiting: BTreeMap<Str, BTreeSet<TopicId>>,
     /// Whether all running copies have caught up with `read_at`.
     is_synced: bool,
+    /// When they last came closer to that, and their lag then, ms.
+    progress: (Mono, u64),
     listing: Listing,
     /// Until when the source is not asked for `__consumer_offsets`, since it has denied that.
     denied_until: Mono,
@@ -174,6 +178,11 @@ impl Round {
 
     pub fn on_synced(&mut self, now: Mono, age_ms: u64) {
         self.is_synced |= age_ms < now.ms_since(self.read_at);
+        let (at, lag_ms) = self.progress;
+        // The lag of a stalled copy grows as fast as time passes.
+        if age_ms.saturating_add(PROGRESS_MS) <= lag_ms.saturating_add(now.ms_since(at)) {
+            self.progress = (now, age_ms);
+        }
     }
 
     pub fn on_ends(&mut self, now: Mono, ends: &[CopiedEnd]) {
@@ -240,10 +249,7 @@ impl Round {
                     let timers = (*ask_at, *until);
                     Ok(self.await_ends(port, here, timers)?)
                 }
-                Step::Holding(until) => {
-                    let until = *until;
-                    Ok(self.hold(port, until)?)
-                }
+                Step::Holding => Ok(self.hold(port)?),
                 Step::Storing => return self.store(port, here, source, out),
             };
             self.step = next.unwrap_or_else(|why| {
@@ -495,6 +501,7 @@ impl Round {
         // An older controller does not say when the copies have caught up.
         let is_told = metadata.feature_level() >= FeatureLevel::COPIED_OFFSETS;
         (self.read_at, self.is_synced) = (port.now(), mutant!(Y06, !is_told, true));
+        self.progress = (port.now(), u64::MAX);
         let topics: BTreeSet<TopicId> = self.positions().map(|position| position.topic).collect();
         let name = |id| Some(metadata.topic_by_id(id)?.name.to_string());
         let offsets = matches!(self.listing, Listing::LedBy(_)).then(|| OFFSETS_TOPIC.to_owned());
@@ -561,9 +568,7 @@ impl Round {
         };
         let logs: BTreeSet<LogId> = self.positions().filter(is_open).map(|one| one.log).collect();
         if logs.is_empty() || until <= port.now() {
-            // The news of a lag takes two reports to get here.
-            let wait_ms = port.timing.cutover_lag_max_ms + 2 * port.timing.report_ms;
-            return Some(Step::Holding(self.read_at.after_ms(wait_ms)));
+            return Some(Step::Holding);
         }
         let mut by_leader: BTreeMap<_, Vec<u64>> = BTreeMap::new();
         for log in logs {
@@ -579,10 +584,13 @@ impl Round {
         None
     }
 
-    fn hold(&mut self, port: &mut Port, until: Mono) -> Option<Step> {
+    /// Waits while the copies advance, so that offsets lag with them instead of freezing.
+    fn hold(&mut self, port: &mut Port) -> Option<Step> {
         self.outcome.is_held &= !self.is_synced;
         if self.outcome.is_held && !self.is_hurried && self.cutover.is_none() {
-            if !port.is_due(until) {
+            // The news of a lag takes two reports to get here.
+            let wait_ms = port.timing.cutover_lag_max_ms + 2 * port.timing.report_ms;
+            if !port.is_due(self.progress.0.after_ms(wait_ms)) {
                 return None;
             }
             self.outcome.notes.push(Note::warning("group", "", HELD));
@@ -648,5 +656,24 @@ impl Round {
 impl Found {
     fn new(group: &Str, is_share: bool) -> Found {
         Found { group: group.detached(), is_share, is_whole: true, positions: Vec::new() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::mirror::fixture::port_at;
+
+    #[test]
+    fn offsets_follow_a_steady_lag_and_stay_behind_a_stalled_copy() {
+        for (growth, expected) in [(0, (Some(21_000), false)), (1, (Some(8000), true))] {
+            let outcome = Outcome { is_held: true, ..Outcome::default() };
+            let mut round = Round { outcome, progress: (Mono(0), u64::MAX), ..Round::default() };
+            let ended = (1000..60_000_u64).step_by(1000).find(|&ms| {
+                round.on_synced(port_at(ms).now(), 20_000 + growth * ms);
+                round.hold(&mut port_at(ms)).is_some()
+            });
+            assert_eq!((ended, round.outcome.is_held), expected);
+        }
     }
 }
