@@ -27,8 +27,8 @@ fn a_super_users_fence_allows_reading_only_at_the_operators_word() {
     let (old, new) = pair(dir.path(), [&keys.map(|key| ["--set", key]).concat(), &[]]);
     old.put("clicks", 0..3);
     new.ok("mirror start old --wait");
-    has(&new.ok("mirror stop old orders --yes"), &["LOCKS OUT", "are locked out"]);
     new.ok("mirror stop old clicks --yes --source-allows-everyone");
+    has(&new.ok("mirror stop old orders --yes"), &["LOCKS OUT", "are locked out"]);
     let acls = old.ok("acl list");
     assert_eq!(["orders", "clicks"].map(|topic| acls.matches(topic).count()), [1, 2], "{acls}");
 }

@@ -94,7 +94,7 @@ pub enum MirrorCommand {
         without: Without,
     },
     /// The operator vouches that the source has `allow.everyone.if.no.acl.found=true`, which Kafka
-    /// does not reveal. See [`Fence::FirstAcl`]. It holds until the controller changes.
+    /// does not reveal. See [`Fence::FirstAcl`]. It holds for this controller's next cut-over.
     AssumeOpen {
         name: String,
     },

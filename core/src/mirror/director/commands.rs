@@ -73,7 +73,7 @@ impl Director {
                 (name, changed)
             }
             AssumeOpen { name } => {
-                self.duties.entry(name).or_default().cutover.fencer.is_source_open = true;
+                self.duties.entry(name).or_default().assumes_open = true;
                 return Ok(MirrorReply::Done { topics: Vec::new() });
             }
             Delete { name } => (String::new(), delete(admin, &name)),

@@ -60,6 +60,8 @@ struct Duty {
     survey: Survey,
     cutover: Cutover,
     watch: Watch,
+    /// Whether the next cut-over may assume that the source is open by default.
+    assumes_open: bool,
     /// When all running copies last had what their source had. First copies do not count.
     synced: Option<Mono>,
 }

@@ -54,6 +54,11 @@ impl Director {
         if !confirmed.is_empty() && confirmed.iter().all(has_begun) {
             return Ok(MirrorReply::Done { topics: confirmed.to_vec() });
         }
+        let assumes_open = self.duties.get_mut(name).is_some_and(|duty| {
+            // A new plan withdraws what was said for an earlier one.
+            duty.assumes_open &= !confirmed.is_empty();
+            duty.assumes_open
+        });
         let plan = match self.plan(port, metadata, name, patterns, is_forced) {
             Ok(plan) => plan,
             Err(Obstacle::Refused(why)) => return Err(why),
@@ -83,8 +88,12 @@ impl Director {
         mirror.stop_error.clear();
         records.push(of_mirror(name, mirror));
         put_all(admin, records)?;
+        let duty = self.duties.entry(name.into()).or_default();
+        if !is_forced {
+            (duty.cutover.fencer.is_source_open, duty.assumes_open) = (assumes_open, false);
+        }
         if is_untouched {
-            self.duties.entry(name.into()).or_default().cutover.fencer.untouched = Some(attempt);
+            duty.cutover.fencer.untouched = Some(attempt);
         }
         Ok(MirrorReply::Done { topics: confirmed.to_vec() })
     }
