@@ -293,7 +293,7 @@ impl Replicas {
             let sampled = load.sample(partition, &config, [pass.since, now.mono]);
             let is_corrupt = !store.storage.faulty(log).is_empty();
             let is_stalled =
-                load.stalled.observe(partition, throttle, is_corrupt, &config, now.mono);
+                load.stalled.observe(metadata, partition, throttle, is_corrupt, &config, now.mono);
             slice.logs.push(LogLoad {
                 is_stalled,
                 is_corrupt: is_stalled && is_corrupt,

@@ -2,6 +2,7 @@
 
 use super::throttle::Throttle;
 use crate::config::balance::BalanceConfig;
+use crate::metadata::Metadata;
 use crate::partition::Partition;
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Mono};
@@ -20,6 +21,7 @@ impl StalledCopies {
     /// Once in each report. Returns whether this node sends a copy of the log that stands still.
     pub fn observe(
         &mut self,
+        metadata: &Metadata,
         partition: &Partition,
         throttle: &Throttle,
         is_corrupt: bool,
@@ -35,6 +37,12 @@ impl StalledCopies {
             && !follows
             && partition.leads().is_none()
         {
+            // Nothing can be copied until the partner is lost, and no target is to blame for that.
+            let has_loss = members.voters.iter().any(|id| metadata.balance().is_lost(id.node));
+            if members.voters.len() == 2 && !has_loss {
+                self.0.remove(&log);
+                return false;
+            }
             let copies = replica.followers().iter().filter(|f| members.incoming.contains(&f.id));
             let position = (members.version, copies.map(|copy| copy.next).min());
             return self.stands_still(log, position, config, now);
