@@ -182,10 +182,17 @@ pub fn decommission(args: &DecommissionArgs) -> Result<()> {
     let on_node = survey.partitions.iter().filter(|p| p.layout.replicas.contains(&node));
     let offline: Vec<String> =
         on_node.clone().filter(|p| !p.has_leader).map(|p| p.name()).collect();
+    let pairs = match on_node.clone().any(|p| !p.has_leader && p.layout.replicas.len() == 2) {
+        true => {
+            ". From feature level 5 on, a partition with two replicas is copied from the survivor \
+             once the node is replaced as lost: see balance.mode and dead.broker.replacement.ms"
+        }
+        false => "",
+    };
     ensure!(
         offline.is_empty(),
         "node {id} has replicas of {} without a leader, which cannot be copied: {}. Start the \
-         missing nodes, or see `sordini cluster recover --help`",
+         missing nodes, or see `sordini cluster recover --help`{pairs}",
         count(offline.len() as u64, "partition"),
         offline[..offline.len().min(SHOWN_MAX)].join(", ")
     );

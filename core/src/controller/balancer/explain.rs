@@ -58,6 +58,25 @@ impl View<'_> {
         self.replicas.metadata.feature_level() >= FeatureLevel::OFFLOAD
     }
 
+    /// What spares a partition the unclean election, if `node` has one of its two replicas.
+    fn pair_remedy(&self, place: PartitionId, node: NodeId) -> Option<String> {
+        let (metadata, id) = (&self.metadata, node.0);
+        let partition = metadata.partition_at(place)?;
+        let survivor = partition.members.survivor(|voter| voter.node == node)?.node;
+        let applies = metadata.feature_level() >= FeatureLevel::PAIR_REPAIR
+            && !metadata.balance().is_lost(node)
+            && metadata.has_replica(partition, survivor)
+            && self.balancer.watch.of(survivor).is_up;
+        let mut text = format!(
+            ". A partition with two replicas needs neither: it is copied from the survivor once \
+             node {id} is replaced as lost"
+        );
+        if metadata.is_leaving(node) {
+            text += &format!(", which needs `sordini cluster decommission {id} --cancel`");
+        }
+        applies.then_some(text)
+    }
+
     /// What the verdicts and a plan say is unmet.
     pub(super) fn blocked(
         &self,
@@ -96,6 +115,9 @@ impl View<'_> {
             let mut one = Blocked { partition, count, ..entry(*goal, *obstacle, *node) };
             if *obstacle == Obstacle::NoSpace && self.can_offload() && !outcome.offload.is_empty() {
                 one.detail += ". Meanwhile, uploaded segments leave the disks early";
+            }
+            if let (Obstacle::NoLeader, Some(place), Some(node)) = (*obstacle, place, *node) {
+                one.detail += &self.pair_remedy(place, node).unwrap_or_default();
             }
             all.push(one);
         }

@@ -3,7 +3,7 @@
 use super::layout::{Layout, Running};
 use super::{Cause, Planner, RANKS, State, magnitude};
 use crate::base::balance::{Goal, Obstacle, Reason};
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_mutant::mutant;
 
 /// A copy is cancelled so many points above the limit at which it could begin, so that it is not
@@ -17,6 +17,8 @@ const SHED_MARGIN: i128 = 10_000;
 pub(super) struct Shedding {
     /// The nodes that shed replicas, and the gravest obstacle that each has met.
     nodes: BTreeMap<usize, Option<Obstacle>>,
+    /// Those with a replica that only a pin keeps from moving.
+    pinned: BTreeSet<usize>,
     /// No target has more room, so a larger partition needs no search.
     room_max: Option<i128>,
 }
@@ -48,6 +50,8 @@ impl Planner {
         let is_needless =
             (facts.reason == Reason::LostNode && is_early || is_futile) && removed().all(is_back);
         let returned = removed().next().filter(|_| is_needless).map(id).map(Cause::Returned);
+        let is_dead = |node: &usize| layout.departs(*node) && !layout.nodes[*node].is_up;
+        let dead = removed().copied().find(is_dead);
         let cause = match goal {
             // Without a leader the replica set cannot change, and the copy may be all that is left.
             _ if !facts.has_leader || !facts.is_cancellable || running.replicas.is_empty() => None,
@@ -66,6 +70,8 @@ impl Planner {
         } else if let Some(goal) = goal.filter(|_| facts.is_outrun || !facts.has_leader) {
             let obstacle = if facts.has_leader { Obstacle::Outrun } else { Obstacle::NoLeader };
             self.block(goal, obstacle, None, Some(p));
+        } else if !facts.has_leader && dead.is_some() {
+            self.block(Goal::Replication, Obstacle::NoLeader, dead, Some(p));
         } else if facts.reason == Reason::Operator {
             let is_over =
                 |(node, _): &&(usize, u64)| layout.room(*node, 100).is_some_and(|r| r < 0);
@@ -205,6 +211,13 @@ impl Planner {
                 self.target(p, &replicas, Some(from), percent, fits).or(Err(Obstacle::Waiting))
             }),
         };
+        if target == Err(Obstacle::Pinned)
+            && !self.shedding.pinned.contains(&from)
+            && self.shedding.room_max >= Some(need)
+            && self.target(p, &replicas, Some(from), percent, allows).is_ok()
+        {
+            self.shedding.pinned.insert(from);
+        }
         match target {
             Ok(to) => {
                 let percent = |fill: i128| (fill / 10_000) as u64;
@@ -235,12 +248,12 @@ impl Planner {
                 if acts && is_lasting && self.layout.offloadable[node] >= excess {
                     self.outcome.offload.insert(self.layout.nodes[node].id);
                 }
-                self.block(
-                    Goal::DiskSpace,
-                    obstacle.unwrap_or(Obstacle::NoSpace),
-                    Some(node),
-                    None,
-                );
+                let obstacle = obstacle.unwrap_or(Obstacle::NoSpace);
+                self.block(Goal::DiskSpace, obstacle, Some(node), None);
+                // Another node would not help those, so their remedy must not be hidden.
+                if obstacle != Obstacle::Pinned && self.shedding.pinned.contains(&node) {
+                    self.block(Goal::DiskSpace, Obstacle::Pinned, Some(node), None);
+                }
             }
         }
     }

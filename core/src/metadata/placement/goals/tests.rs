@@ -178,6 +178,35 @@ fn a_disk_is_relieved_beside_other_faults() {
 }
 
 #[test]
+fn a_pin_is_reported_beside_a_lack_of_space_if_its_partition_would_fit() {
+    use Obstacle::{NoSpace, Pinned};
+    for (bytes, expected) in [(50, vec![NoSpace, Pinned]), (200, vec![NoSpace])] {
+        let mut cluster = Cluster::new();
+        cluster.fill(1, 85).fill(3, 70).set(4, State::Closed);
+        let pinned = Partition { bytes: Some(bytes), is_pinned: true, ..cluster.facts };
+        let mut planner = Planner::new(cluster.rules, cluster.nodes);
+        for facts in [cluster.facts, pinned] {
+            assert!(planner.add(facts, &[0, 1, 2].map(NodeId), &[], &[]));
+        }
+        let outcome = planner.finish();
+        assert_eq!(Vec::from_iter(outcome.blocked.keys().map(|key| key.1)), expected);
+    }
+}
+
+#[test]
+fn a_decommission_that_loses_its_quorum_is_reported() {
+    let rows: &[Row] = &[
+        ("an election", |_| (), ""),
+        ("the node has died", |c| c.nodes[0].is_up = false, "no_leader"),
+    ];
+    let prepare = |c: &mut Cluster| {
+        c.set(0, State::Leaving).target = [3, 1, 2].map(NodeId).into();
+        (c.facts.reason, c.facts.has_leader) = (Reason::Decommission, false);
+    };
+    check(prepare, rows);
+}
+
+#[test]
 fn a_degraded_partition_without_a_move_is_reported() {
     let rows: &[Row] = &[
         ("behind", |_| (), "lagging"),
