@@ -243,7 +243,7 @@ fn add(args: &AddArgs) -> Result<()> {
     let request = CreateAclsRequest { creations, ..Default::default() };
     let cluster = &mut args.broker.connect()?;
     let level = review::level(cluster)?;
-    let answer = cluster.call_controller(&request)?;
+    let answer = cluster.with_retries(args.broker.timeout(), |c| c.call_controller(&request))?;
     let mut refused = Vec::new();
     for (result, asked) in answer.results.iter().zip(request.creations) {
         if result.error_code == 0 {

@@ -93,12 +93,15 @@ pub fn run(args: ResetArgs) -> Result<()> {
                 .collect()
         }
         (false, _) => {
-            let mut all = group_offsets::committed(&mut cluster, [name.clone()].into(), wait)?;
+            // A node that loses its controller closes the connection.
+            let read = |c: &mut Cluster| group_offsets::committed(c, [name.clone()].into(), wait);
+            let mut all = cluster.with_retries(wait, read)?;
             let mut all = all.remove(&name).expect("it was asked for")?;
             if !all.is_empty() {
                 // A mirror's copy of them may be some seconds old.
                 let known = Vec::from_iter(all.keys().cloned());
-                all.extend(group_offsets::committed_in(&mut cluster, &name, &known, wait)?);
+                let read = |c: &mut Cluster| group_offsets::committed_in(c, &name, &known, wait);
+                all.extend(cluster.with_retries(wait, read)?);
             }
             let all = all.into_iter();
             all.map(|(partition, committed)| (partition, committed.offset)).collect()
