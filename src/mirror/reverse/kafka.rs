@@ -9,11 +9,12 @@ use crate::mirror::session::{POLL_INTERVAL, topics};
 use crate::output::{Progress, complete, count, story, table};
 use anyhow::{Result, anyhow, ensure};
 use serde_json::{Value, json};
-use sordini_client::admin::add_partitions;
 use sordini_client::admin::mirror::{Fence, TopicStatus};
+use sordini_client::admin::{add_partitions, describe_configs};
 use sordini_client::consumer::Isolation::ReadUncommitted;
 use sordini_client::{Cluster, Codec, ErrorCode, Producer, ProducerConfig, Record, error_code};
 use sordini_wire::batch::{HEADER_SIZE, RecordView};
+use sordini_wire::message::list_offsets::ListOffsetsRequest;
 use std::ops::Range;
 use std::time::Instant;
 
@@ -105,6 +106,18 @@ fn plan(pair: &mut Pair, ways: &mut [Way]) -> Result<String> {
     let (mut rows, mut notes, mut errors) = (Vec::new(), String::new(), Vec::new());
     for way in ways {
         let Ok(twins) = survey(pair, way).map_err(|error| errors.push(error)) else { continue };
+        if way.missing > 0 && has_old_format(pair, &way.topic)? {
+            let why = format!(
+                "{} has a message.format.version below 0.11 on the old cluster, which cannot take \
+                 these records; raise it there",
+                way.topic
+            );
+            // Version 7 came with Kafka 3.0, which may ignore the key (KIP-724).
+            match pair.there.cluster.version::<ListOffsetsRequest>()? {
+                ..7 => errors.push(anyhow!(why)),
+                _ => notes += &format!("warning: {why}, unless its brokers ignore the key\n"),
+            }
+        }
         let added = twins.here.ranges.len().saturating_sub(twins.there.ranges.len());
         let changes = [
             (added > 0).then(|| format!("gets {}", count(added as u64, "more partition"))),
@@ -128,6 +141,14 @@ fn plan(pair: &mut Pair, ways: &mut [Way]) -> Result<String> {
          the groups' offsets are copied back once. Configs, ACLs and new topics are not.\n",
         table(&["topic", "records to copy", "change on the old cluster"], &rows)
     ))
+}
+
+/// Whether the old cluster stores a topic in a format without idempotence and headers.
+fn has_old_format(pair: &mut Pair, topic: &str) -> Result<bool> {
+    let all = pair.there.retry(|cluster| describe_configs(cluster, topic, None))?;
+    let format = all.iter().find(|config| &*config.name == "message.format.version");
+    let format = format.and_then(|config| config.value.as_deref()).unwrap_or_default();
+    Ok(format.starts_with("0.") && !format.starts_with("0.11"))
 }
 
 /// Returns what is not done about the groups.
