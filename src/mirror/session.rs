@@ -1,14 +1,16 @@
 //! A command's connection to one cluster, which outlasts a change of its controller.
 
 use crate::cli::BrokerArg;
+use crate::cluster::features;
 use crate::output::{count, visible};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use regex::bytes::{RegexSet, RegexSetBuilder};
-use sordini_client::Cluster;
 use sordini_client::admin::mirror::{
     self, MirrorCommand, MirrorOverview, MirrorReply, MirrorStatus, SourceProperties, Without,
 };
+use sordini_client::{Cluster, ErrorCode};
 use sordini_core::acl::Operation;
+use sordini_core::metadata::OFFSETS_TOPIC;
 use sordini_wire::message::describe_cluster::DescribeClusterRequest;
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponseTopic};
 use std::thread::sleep;
@@ -63,6 +65,17 @@ impl Session {
             Err(_) => Ok(cluster.call(&old)?.cluster_authorized_operations),
         });
         bits.is_ok_and(|bits| bits != i32::MIN && bits & (1 << operation as i32) == 0)
+    }
+
+    /// Why a list of groups may omit some without an error. A Sordini says what its lists cover.
+    pub fn doubt_about_groups(&mut self) -> Result<Option<&'static str>> {
+        let shown =
+            self.retry(|cluster| cluster.metadata(Some(vec![OFFSETS_TOPIC.into()]), false))?;
+        let denied = ErrorCode::TOPIC_AUTHORIZATION_FAILED.0;
+        let is_hidden = shown.topics.iter().any(|topic| topic.error_code == denied);
+        let why = "the login needs Describe on the source's __consumer_offsets, or the groups of \
+                   an offline coordinator go unnoticed";
+        Ok((is_hidden && self.retry(features::level)?.is_none()).then_some(why))
     }
 
     pub fn overview(&mut self) -> Result<MirrorOverview> {

@@ -57,6 +57,7 @@ fn a_check_names_what_would_not_be_copied_and_changes_nothing() {
         ],
     );
     has(&findings(&new, &format!("{check} order"), 1), &["none matches"]);
+    has(&findings(&new, &format!("{check} orders typo"), 0), &["warning topics [typo]"]);
     assert_eq!(state(), before);
     old.ok("acl add ANONYMOUS describe,describe-configs --cluster");
     has(&findings(&new, &format!("{check} orders"), 1), &["needs Alter"]);

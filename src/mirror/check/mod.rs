@@ -174,6 +174,9 @@ impl Check {
             let why = "the login needs Describe on the source's cluster, or groups may be hidden";
             self.findings.add(Level::Problem, "rights", why);
         }
+        if let Some(why) = self.there.doubt_about_groups()? {
+            self.findings.add(Level::Warning, "rights", why);
+        }
         let wait = self.there.timeout;
         let listed = self.there.retry(|cluster| list_available(cluster, wait))?;
         listed.missing.iter().for_each(|why| self.findings.add(Level::Unknown, "groups", why));

@@ -17,7 +17,7 @@ impl Check {
                 *known = bytes.max(*known);
             }
         }
-        let mut one_copy = 0;
+        let (mut one_copy, mut bound) = (0, "");
         for (name, topic) in &mut self.topics {
             let of = |index| largest.get(&(name.as_str().into(), index)).copied();
             topic.bytes = (0..topic.partitions as i32).map(of).sum();
@@ -25,6 +25,7 @@ impl Check {
                 _ if topic.is_mirrored => {}
                 Some(bytes) => one_copy += bytes,
                 None => {
+                    bound = "at least ";
                     let why = "the source does not tell the size";
                     self.findings.about(Level::Unknown, "disk", ("topic", name), why);
                 }
@@ -41,7 +42,8 @@ impl Check {
         }
         let (needed, total) = (size(one_copy * replicas), size(free.iter().sum()));
         let nodes = count(free.len() as u64, "running node");
-        let text = format!("{needed} for {}; {total} free on {nodes}", count(replicas, "replica"));
+        let text =
+            format!("{bound}{needed} for {}; {total} free on {nodes}", count(replicas, "replica"));
         let level = if fits(one_copy, replicas, &free) { Level::Note } else { Level::Problem };
         self.findings.add(level, "disk", &text);
         Ok(())

@@ -53,6 +53,14 @@ impl Check {
         if !self.topics.keys().any(|name| selector.matches(name)) {
             let why = "none matches; a pattern is a regular expression for whole names";
             self.findings.add(Level::Problem, "topics", why);
+        } else {
+            for pattern in &self.patterns {
+                let one = Patterns::new(std::slice::from_ref(pattern))?;
+                if !self.topics.keys().any(|name| one.matches(name)) {
+                    let subject = ("pattern", pattern.as_str());
+                    self.findings.about(Level::Warning, "topics", subject, "no topic matches");
+                }
+            }
         }
         match Visibility::of(&mut self.there.cluster) {
             Visibility::All => {}

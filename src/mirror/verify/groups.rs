@@ -30,6 +30,9 @@ pub fn begin(pair: &mut Pair, topics: &[TopicStatus], findings: &mut Findings) -
         let why = "without Describe on its cluster, the source may hide some";
         findings.add(Level::Unknown, "groups", why);
     }
+    if let Some(why) = findings.or_unknown("groups", there.doubt_about_groups()).flatten() {
+        findings.add(Level::Unknown, "groups", why);
+    }
     let topics = BTreeSet::from_iter(topics.iter().map(|one| one.topic.as_str()));
     [false, true].map(|is_share| {
         let own = listed.found.iter().filter(|(_, one)| (one.protocol_type == SHARE) == is_share);

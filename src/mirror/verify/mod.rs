@@ -33,7 +33,7 @@ Examples:
 
 It compares keys, values, headers, timestamps, transaction outcomes and group offsets, before or
 after the cut-over. On both clusters it needs Read and DescribeConfigs on the topics, and Describe
-on the groups and the cluster.
+on the groups, __consumer_offsets and the cluster.
 
 Exit code 1 means a difference, and 3 that something could not be compared.";
 
@@ -122,9 +122,15 @@ fn find_uncopied(pair: &mut Pair, selector: &Patterns, findings: &mut Findings) 
         let is_wanted = !mirror.patterns.is_empty() && is_selected(topic, &wanted, mirror.without);
         is_wanted && !name.starts_with("__") && selector.matches(name) && !known.contains(name)
     });
+    let fenced = pair.here.overview()?.fenced;
     for name in all.iter().filter_map(|topic| topic.name.as_deref()) {
-        let why = "not among the mirror's topics; see `sordini mirror describe`";
-        findings.about(Level::Problem, "topics", ("topic", name), why);
+        let (level, why) = match fenced.iter().any(|(topic, _)| topic == name) {
+            true => (Level::Unknown, "fenced here, as after `reverse`, and so not compared"),
+            false => {
+                (Level::Problem, "not among the mirror's topics; see `sordini mirror describe`")
+            }
+        };
+        findings.about(level, "topics", ("topic", name), why);
     }
     if Visibility::of(&mut pair.there.cluster) != Visibility::All {
         findings.add(Level::Note, "topics", "the source shows only those that you may describe");

@@ -4,7 +4,7 @@ use super::proxy::{self, KAFKA_2_4, LIKE_EVENT_HUBS, LIKE_REDPANDA, Requests, Ve
 use crate::certificates::{AUTHORIZER, path};
 use crate::mirror::{broker, has};
 use crate::process::until;
-use crate::shell::{Shell, scratch};
+use crate::shell::{Shell, scratch, text};
 use sordini_wire::api::ApiKey;
 use std::net::TcpListener;
 use std::path::Path;
@@ -29,6 +29,8 @@ fn moves_in_and_back(versions: Versions, lacking: &[&str], fence: &str) {
     old.put("orders", 0..10);
     old.ok("consume orders --group a --count 3");
     old.ok("consume orders --group b --count 4");
+    let checked = new.run(&format!("mirror check --source {}", old.broker.addr), "");
+    has(&text(&checked.stdout), lacking);
     new.mirror(&old);
     until("the limitations", || {
         let shown = new.ok("mirror describe old");
@@ -44,6 +46,7 @@ fn moves_in_and_back(versions: Versions, lacking: &[&str], fence: &str) {
     new.ok("consume orders --group a --count 2");
     new.ok("mirror reverse old --yes");
     assert_eq!((old.records("orders"), old.offset_of("a")), (new.records("orders"), 5));
+    has(&text(&new.run("mirror verify old", "").stdout), &["fenced here"]);
     for (_, key, version) in requests.lock().expect("a lock").iter() {
         assert!(*version <= proxy::newest(versions, *key), "{key:?} version {version}");
     }
@@ -62,6 +65,23 @@ fn the_versions_of_redpanda_suffice() {
 #[test]
 fn the_versions_of_event_hubs_suffice_without_a_fence() {
     moves_in_and_back(LIKE_EVENT_HUBS, &["leader epochs", "ACL APIs"], "STOP THE PRODUCERS");
+}
+
+#[test]
+fn check_and_verify_report_hidden_coordinators() {
+    let dir = scratch();
+    let keys = [AUTHORIZER, "allow.everyone.if.no.acl.found=true"];
+    let (old, _) = proxied(dir.path(), KAFKA_2_4, "PLAINTEXT", &keys);
+    let new = broker(dir.path(), "new", &[]);
+    old.put("orders", 0..5);
+    new.mirror(&old);
+    old.ok("acl add alice describe --topic __consumer_offsets");
+    let check = format!("mirror check --source {}", old.broker.addr);
+    for (words, code) in [(check.as_str(), 0), ("mirror verify old", 3)] {
+        let out = new.run(words, "");
+        has(&text(&out.stdout), &["Describe on the source's __consumer_offsets"]);
+        assert_eq!(out.status.code(), Some(code), "{}", text(&out.stdout));
+    }
 }
 
 #[test]
