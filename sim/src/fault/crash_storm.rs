@@ -28,23 +28,11 @@ pub const ROW: Row = Row {
     draw,
 };
 
-/// The same at a supervisor's pace: each process lives long enough for its peers to see it.
-pub const LOOP: Row = Row {
-    name: "crash_loop",
-    about: "the process is killed soon after each start, and restarted after a delay",
-    parameters: &[
-        ("runs", "\"100ms..300ms\"", "uptime before each crash"),
-        ("rest", "\"300ms..600ms\"", "downtime before each restart"),
-    ],
-    make: make_loop,
-    draw: super::no_parameters,
-};
-
 #[derive(Debug)]
-struct CrashStorm {
-    lasts: Lasts,
-    power_of_16: u64,
-    rest: Range<Nanos>,
+pub(super) struct CrashStorm {
+    pub lasts: Lasts,
+    pub power_of_16: u64,
+    pub rest: Range<Nanos>,
 }
 
 fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
@@ -57,14 +45,6 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
         lasts,
         power_of_16: params.number("power", 0..17)?.unwrap_or(8),
         rest: params.time_range("rest")?.unwrap_or(MS..50 * MS),
-    }))
-}
-
-fn make_loop(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
-    Ok(Arc::new(CrashStorm {
-        lasts: Lasts::Time(params.time_range("runs")?.unwrap_or(100 * MS..300 * MS)),
-        power_of_16: 0,
-        rest: params.time_range("rest")?.unwrap_or(300 * MS..600 * MS),
     }))
 }
 

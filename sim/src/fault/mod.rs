@@ -15,6 +15,7 @@ mod clock_frozen;
 mod clock_step;
 mod conn_reset;
 mod crash_at;
+mod crash_loop;
 mod crash_storm;
 mod depose;
 mod disk_full;
@@ -189,7 +190,7 @@ pub const FAULTS: &[Row] = &[
     clock_step::ROW,
     conn_reset::ROW,
     crash_at::ROW,
-    crash_storm::LOOP,
+    crash_loop::ROW,
     crash_storm::ROW,
     depose::ROW,
     disk_full::ROW,
