@@ -134,8 +134,7 @@ fn wrong_responses_and_tokens_open_no_session() {
     let mut events = String::new();
     until("the audit events", || {
         events = other.ask("GET /console/audit", "Authorization: Bearer t\r\n").body.to_string();
-        // Later failures from the same address are only counted.
-        ["signed in", "did not begin", "expired"].iter().all(|it| events.contains(it))
+        ["signed in", "did not begin", "expired", "audience"].iter().all(|it| events.contains(it))
     });
     let tokens = ["access_token", "refresh_token"].map(|kind| site.provider.issued(kind)).concat();
     assert!(tokens.iter().all(|token| !events.contains(token)), "{events}");

@@ -12,8 +12,8 @@ pub(super) const WINDOW: Duration = Duration::from_secs(60);
 const KINDS_MAX: usize = 100;
 const FURTHER: &str = "further failures, too many to list";
 
-/// The outcome, address, principal, operation and resource.
-type Kind = (Outcome, Option<IpAddr>, [String; 3]);
+/// The outcome, address, principal, operation, resource, and the cause of a nameless failed login.
+type Kind = (Outcome, Option<IpAddr>, [String; 4]);
 
 /// The failures of the current window.
 #[derive(Default)]
@@ -30,7 +30,11 @@ impl Repeats {
 
     /// Whether the event is to be written now. Otherwise it is counted.
     pub fn admits(&mut self, event: &AuditEvent) -> bool {
-        let names = [&event.principal, &event.operation, &event.resource].map(String::clone);
+        // A refused token has no principal, so only its cause tells it from others.
+        let is_nameless = event.outcome == Outcome::LoginFailed && event.principal.is_empty();
+        let cause = if is_nameless { event.detail.clone() } else { String::new() };
+        let names =
+            [&event.principal, &event.operation, &event.resource, &cause].map(String::clone);
         let kind = (event.outcome, event.address, names);
         if let Some((_, count)) = self.written.get_mut(&kind) {
             *count += 1;
@@ -60,6 +64,17 @@ impl Repeats {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn refused_tokens_are_counted_by_cause() {
+        let mut repeats = Repeats::default();
+        let written = ["expired", "wrong audience", "expired"].map(|cause| {
+            let mut event = AuditEvent::new(Outcome::LoginFailed, String::new(), None);
+            event.detail = cause.into();
+            repeats.admits(&event)
+        });
+        assert_eq!(written, [true, true, false]);
+    }
 
     #[test]
     fn every_failure_is_counted_in_a_bounded_number_of_events() {
