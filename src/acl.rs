@@ -5,7 +5,7 @@ pub mod review;
 
 use crate::cli::BrokerArg;
 use crate::confirm::Confirm;
-use crate::output::{combine_errors, count, json_text, print, remark, table, visible};
+use crate::output::{combine_errors, count, json_text, print, remark, table, visible, warn};
 use anyhow::{Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
@@ -165,6 +165,12 @@ fn operation(text: &str) -> Result<Operation> {
     })
 }
 
+/// Whether a name begins with `User:` or `Group:`, in either case.
+pub fn has_principal_type(name: &str) -> bool {
+    let name = name.to_lowercase();
+    name.starts_with("user:") || name.starts_with("group:")
+}
+
 /// A principal, if only a name is given that of a user.
 fn principal(text: &str) -> String {
     let kinds = [Principal::USER, Principal::GROUP];
@@ -257,8 +263,10 @@ fn add(args: &AddArgs) -> Result<()> {
             Err(error) => refused.push(error),
         }
     }
-    if args.user.starts_with("Group:") {
+    if principal(&args.user).starts_with("Group:") {
         check::warn_if_groups_are_unused(cluster);
+    } else if has_principal_type(&args.user) && principal(&args.user) != args.user {
+        warn(&format!("{:?} was taken as a user's name; write Group:NAME or User:NAME", args.user));
     }
     combine_errors(refused)
 }

@@ -2,7 +2,7 @@
 
 use crate::cli::BrokerArg;
 use crate::confirm::Immediate;
-use crate::output::{json_text, print, remark, table, visible};
+use crate::output::{json_text, print, remark, table, visible, warn};
 use crate::units::setting;
 use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
@@ -119,6 +119,11 @@ pub fn run(command: QuotaCommand) -> Result<()> {
         QuotaCommand::Set { limits, entity, broker } => {
             let quota = Quota { entity: entity.required()?, quotas: limits.into_iter().collect() };
             broker.connect()?.with_retries(broker.timeout(), |c| quota.alter(c, false))?;
+            if let Some(name) = entity.user.filter(|name| crate::acl::has_principal_type(name)) {
+                warn(&format!(
+                    "{name:?} was taken as a user's name; quotas know no User: or Group:"
+                ));
+            }
             remark(false, &format!("set {}\n", visible(&quota.to_string())))
         }
         QuotaCommand::List { entity, json, broker } => {

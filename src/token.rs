@@ -11,7 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use sordini_client::time::rfc3339;
-use sordini_client::{Cluster, Str, check_code};
+use sordini_client::{Cluster, ErrorCode, Str, check_code};
 use sordini_wire::message::create_delegation_token::{
     CreatableRenewers, CreateDelegationTokenRequest,
 };
@@ -136,7 +136,12 @@ fn create(args: &CreateArgs) -> Result<()> {
         ..Default::default()
     };
     let token = args.broker.connect()?.call(&request)?;
-    check_code(token.error_code, None, || "create a delegation token".into())?;
+    let is_barred = token.error_code == ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.0;
+    let why = is_barred.then_some(
+        "delegation token requests are not allowed on this connection; log in with a password, a \
+         certificate, or an OAuth token without groups",
+    );
+    check_code(token.error_code, why, || "create a delegation token".into())?;
     let shown = json!({
         "id": &*token.token_id, "hmac": STANDARD.encode(&token.hmac),
         "owner": format!("{}:{}", token.principal_type, token.principal_name),

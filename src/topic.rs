@@ -17,11 +17,13 @@ use sordini_client::admin::{self, ConfigResource, NewTopic, add_partitions, desc
 use sordini_client::offsets;
 use sordini_client::offsets::Start;
 use sordini_client::{BrokerError, Cluster, Topic, error_code};
+use sordini_core::acl::Operation;
 use sordini_core::config::remote::REMOTE_ENABLE;
 use sordini_core::metadata::members::nodes::is_true;
 use sordini_core::metadata::settings::DELETION_PROTECTION;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_configs::DescribeConfigsResourceResult;
+use sordini_wire::message::metadata::{MetadataRequest, MetadataRequestTopic};
 use sordini_wire::primitive::Str;
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, stderr};
@@ -238,7 +240,7 @@ fn list(args: ListArgs) -> Result<()> {
         return Ok(print(&json_text(topics))?);
     }
     if topics.is_empty() {
-        eprintln!("there are no topics; `sordini topic create NAME` creates one");
+        eprintln!("there are no topics that you may see; `sordini topic create NAME` creates one");
         return Ok(());
     }
     let rows: Vec<Vec<String>> = topics
@@ -447,7 +449,18 @@ fn delete(args: DeleteArgs) -> Result<()> {
 /// DeleteTopics has no dry run, so this finds only the refusals that a client can see.
 fn check_deletable(cluster: &mut Cluster, name: &str) -> Result<()> {
     admin::describe_topic(cluster, name, false)?;
-    match describe_configs(cluster, name, Some(vec![DELETION_PROTECTION.into()])) {
+    let topic = MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
+    let request = MetadataRequest {
+        topics: Some(vec![topic]),
+        allow_auto_topic_creation: false,
+        include_topic_authorized_operations: true,
+        ..Default::default()
+    };
+    let lacks_delete = |bits: i32| bits != i32::MIN && bits & (1 << Operation::Delete as i32) == 0;
+    if cluster.call(&request)?.topics.iter().any(|t| lacks_delete(t.topic_authorized_operations)) {
+        warn(&format!("you lack the delete permission on the topic {name}"));
+    }
+    match cluster.probing(|c| describe_configs(c, name, Some(vec![DELETION_PROTECTION.into()]))) {
         Ok(all) => ensure!(
             !all.iter().any(|one| one.value.as_deref().is_some_and(is_true)),
             "{name} has {DELETION_PROTECTION}=true; unset that to delete it"

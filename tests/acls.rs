@@ -138,6 +138,25 @@ fn deny_entries_are_not_deleted_silently() {
 }
 
 #[test]
+fn commands_warn_of_what_would_have_no_effect() {
+    let dir = scratch();
+    let shell = start(dir.path(), &[OPEN]);
+    shell.ok("topic create orders");
+    shell.ok("acl add * read --topic orders");
+    for (line, warning) in [
+        ("acl add group:interns read --topic orders --deny", "taken as a user's name"),
+        ("acl add Group: read --topic orders --deny", "taken as a user's name"),
+        ("quota set --user Group:ops producer_byte_rate=1000", "taken as a user's name"),
+        ("acl check bob read --topic orders --member-of ops,interns", "taken as one group"),
+        ("topic delete orders --dry-run", "lack the delete permission"),
+    ] {
+        let out = shell.run(line, "");
+        let said = text(&out.stderr);
+        assert!(out.status.success() && said.contains(warning), "{line}: {said}");
+    }
+}
+
+#[test]
 fn a_check_names_what_decides() {
     let dir = scratch();
     let shell = start(dir.path(), &[ADMIN, OPEN]);

@@ -102,6 +102,10 @@ pub fn run(args: &CheckArgs) -> Result<()> {
     let is_one = |thing: &Thing| !thing.is_prefix && thing.name != ANY;
     ensure!(things.iter().all(is_one), "a check needs whole names, without '*'");
     let who = Principal::parse(&principal(&args.user)).context("the user name is empty")?;
+    // LDAP names contain commas, so these cannot separate groups.
+    for name in args.member_of.iter().filter(|name| name.contains(',') && !name.contains('=')) {
+        warn(&format!("{name:?} was taken as one group; repeat --member-of for several"));
+    }
     let is_group = who.kind == Principal::GROUP;
     let named = args.member_of.iter().map(|name| name.strip_prefix("Group:").unwrap_or(name));
     let named = Groups::new(named.chain(is_group.then_some(&*who.name)));

@@ -127,7 +127,9 @@ pub fn run(args: DescribeArgs) -> Result<()> {
         false => (named(&args.names), Vec::new()),
     };
     if names.is_empty() && missing.is_empty() {
-        eprintln!("there are no groups; `sordini consume TOPIC --group NAME` creates one");
+        eprintln!(
+            "there are no groups that you may see; `sordini consume TOPIC --group NAME` creates one"
+        );
     }
     let mut refused = Vec::new();
     let groups = read(&mut cluster, names, wait, &mut refused)?;

@@ -110,7 +110,9 @@ fn list(args: ListArgs) -> Result<()> {
         let rows: Vec<Vec<String>> = groups.found.iter().map(row).collect();
         print(&table(&["group", "state", "type", "protocol", "lag"], &rows))?;
     } else if groups.missing.is_empty() {
-        eprintln!("there are no groups; `sordini consume TOPIC --group NAME` creates one");
+        eprintln!(
+            "there are no groups that you may see; `sordini consume TOPIC --group NAME` creates one"
+        );
     }
     complete(groups.missing)
 }
