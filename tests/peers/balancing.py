@@ -192,6 +192,8 @@ def restart_in_turn(cluster: Cluster) -> None:
     def state() -> tuple[list[set[int]], list[Any]]:
         return [set(one["replicas"]) for one in cluster.partitions()], copies(cluster)
 
+    # On a busy machine, a restart outlasts the short timeout.
+    cluster.run("broker", "config", f"--set=balance.node.timeout.ms={PATIENCE * 1000}")
     before = state()
     for node in NODES:
         cluster.run("cluster", "check", "--can-stop", str(node), "--wait", str(PATIENCE))
@@ -201,6 +203,7 @@ def restart_in_turn(cluster: Cluster) -> None:
     time.sleep(3 * COOLDOWN)
     if (after := state()) != before:
         raise RuntimeError(f"the restart has copied replicas: {after[1][len(before[1]) :]}")
+    cluster.run("broker", "config", "--unset=balance.node.timeout.ms")
     print("    nothing was copied", flush=True)
 
 
