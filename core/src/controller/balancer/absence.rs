@@ -40,12 +40,12 @@ impl Absence {
     pub fn advance(&mut self, service: Service, ms: u64, timeout_ms: u64, cooldown_ms: u64) {
         let before = std::mem::replace(&mut self.service, service);
         self.lasted_ms = if before == service { self.lasted_ms + ms } else { 0 };
-        self.net_ms = match before {
+        let net_ms = match before {
             Service::InSync if self.lasted_ms >= cooldown_ms => 0,
             Service::InSync => self.net_ms.saturating_sub(ms),
             _ => (self.net_ms + ms).min(timeout_ms),
         };
-        self.net_ms = mutant!(Z11, self.net_ms, self.net_ms.min(self.lasted_ms));
+        self.net_ms = mutant!(Z11, net_ms, net_ms.min(self.lasted_ms));
         let earlier = if self.net_ms == 0 { 0 } else { self.outages };
         self.outages = earlier + u32::from(service.is_outage() && !before.is_outage());
     }
