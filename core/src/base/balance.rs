@@ -140,7 +140,7 @@ named! {
         NoLeader "no_leader",
         /// More than a third of the nodes is affected.
         SharedCause "shared_cause",
-        /// A whole rack is unreachable.
+        /// A whole rack is unreachable, hung or out of sync.
         RackDown "rack_down",
         /// Producers write faster than the accelerated copy.
         Outrun "outrun",

@@ -100,7 +100,8 @@ impl View<'_> {
             doubtful += usize::from(is_down || is_ill || was_slow || service == Service::Behind);
             if let Some(rack) = &verdict.rack {
                 let (all, down) = racks.entry(rack.clone()).or_default();
-                (*all, *down) = (*all + 1, *down + usize::from(is_down));
+                let is_out = is_down || matches!(service, Service::Stalled | Service::Behind);
+                (*all, *down) = (*all + 1, *down + usize::from(is_out));
             }
         }
         let are_many = |nodes: usize| mutant!(V07, nodes > 1 && 3 * nodes > count, false);

@@ -135,7 +135,7 @@ pub(super) fn obstacle(
             "node {id} is not replaced, since more than a third of the nodes is affected. {force}"
         ),
         (_, Obstacle::RackDown) => {
-            format!("node {id} is not replaced, since its whole rack is unreachable. {force}")
+            format!("node {id} is not replaced, since its whole rack has failed. {force}")
         }
         (_, Obstacle::Outrun) => {
             "producers write faster than the copy at four times its rate. Raise \
