@@ -175,6 +175,7 @@ fn as_process_1_a_node_that_waits_for_others_ends_on_sigterm() {
         signal(children(child.id())[0], "-TERM");
         until("the exit", || child.try_wait().unwrap().is_some());
         assert!(std::fs::read_to_string(&log).unwrap().contains("stopped by a signal"));
+        assert_eq!(child.wait().unwrap().code(), Some(0));
     }
 }
 

@@ -62,6 +62,7 @@ pub use sordini_client as client;
 #[doc(hidden)]
 pub use sordini_client::oauth::TlsConnector;
 pub use sordini_net::listen;
+pub use startup_signals::StoppedDuringStartup;
 pub use topics::parse_topic;
 
 use anyhow::{Context, Result};

@@ -6,6 +6,7 @@
 
 use anyhow::{Context, Result, ensure};
 use sordini_net::LoopWaker;
+use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -15,6 +16,19 @@ use tokio::sync::oneshot;
 
 /// How often blocking work is checked on.
 const POLL: Duration = Duration::from_millis(10);
+
+/// The error of a startup that SIGTERM or SIGINT has ended.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct StoppedDuringStartup;
+
+impl fmt::Display for StoppedDuringStartup {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("stopped by a signal during startup")
+    }
+}
+
+impl std::error::Error for StoppedDuringStartup {}
 
 /// Fails the waits of the startup once a signal has come. The default notices none.
 #[derive(Default)]
@@ -54,7 +68,7 @@ impl StartupSignals {
     /// Sleeps, and fails if a signal has come.
     pub fn pause(&self, time: Duration) -> Result<()> {
         thread::sleep(time);
-        ensure!(!self.has_come.load(Ordering::Relaxed), "stopped by a signal during startup");
+        ensure!(!self.has_come.load(Ordering::Relaxed), StoppedDuringStartup);
         Ok(())
     }
 

@@ -1,6 +1,7 @@
 //! `sordini serve`: one broker, run until a signal ends it.
 
 pub mod check;
+mod ending;
 pub mod http;
 pub mod logs;
 mod overrides;
@@ -57,6 +58,10 @@ pub struct ServeArgs {
 /// Runs the broker until it is told to end.
 pub fn run(args: &ServeArgs) -> Result<()> {
     logs::start(args.log_format, args.log.as_deref())?;
+    serve(args).or_else(ending::conclude)
+}
+
+fn serve(args: &ServeArgs) -> Result<()> {
     args.overrides.http.check_build()?;
     let builder = Builder::new().overrides(args.overrides.get()).serve_http();
     let mut builder = builder.topics(args.topics.clone()).handle_signals();
