@@ -2,12 +2,12 @@
 # The image's entry point. As in Apache Kafka's image, the variable KAFKA_A_B_C sets the key a.b.c,
 # where __ stands for _ and ___ for -.
 #
-#   run [serve [OPTION...]]   starts a broker; the options go to `sordini serve`
+#   run [serve] [OPTION...]   starts a broker; the options go to `sordini serve`
 #   run test [OPTION...]      starts the test broker
 #   run --print-config        prints the configuration that `serve` would use
 #   run --launch FILE         starts a broker with such a configuration
 #   run --get KEY FILE        prints a key's value in such a configuration
-#   run COMMAND...            runs any other command
+#   run COMMAND...            runs a program, or else that command of `sordini`
 set -eu
 
 # Tests put the image's directories below this one.
@@ -170,30 +170,47 @@ launch() {
 
     node=$(value_of node.id < "$config")
     [ -n "$node" ] || node=$(value_of broker.id < "$config")
-    ready=${SORDINI_READY_FILE:-$config.ready}
-    rm -f "$ready"
-    (
-        until [ -f "$ready" ]; do
-            kill -0 $$ 2> /dev/null || exit 0
-            sleep 0.02
-        done
-        # Each of Testcontainers' modules waits for one of these messages of Kafka's.
-        echo "The broker has been unfenced. Transitioning from RECOVERY to RUNNING."
-        echo "[KafkaServer id=${node:-1}] started. Kafka Server started."
-    ) &
-    exec sordini serve --config "$config" --skip-unknown --ready-file "$ready" "$@"
+    if [ -n "${SORDINI_READY_FILE:-}" ]; then
+        rm -f "$SORDINI_READY_FILE"
+        set -- --ready-file "$SORDINI_READY_FILE" "$@"
+    fi
+    # Each of Testcontainers' modules waits for one of these messages of Kafka's.
+    export SORDINI_READY_MESSAGE="The broker has been unfenced. Transitioning from RECOVERY to \
+RUNNING.
+[KafkaServer id=${node:-1}] started. Kafka Server started."
+    exec sordini serve --config "$config" --skip-unknown "$@"
+}
+
+serve() {
+    if ! config=$(mktemp 2> /dev/null || mktemp -p /dev/shm 2> /dev/null); then
+        # Only the volume is writable. The file has passwords, so it keeps no name there.
+        config=$(mktemp -p "$root/var/lib/sordini" .config.XXXXXX) || {
+            echo "error: cannot write the configuration; mount a tmpfs at /tmp" >&2
+            exit 1
+        }
+        exec 9< "$config"
+        rm "$config"
+        config=/proc/self/fd/9
+    fi
+    print_config "$@" > "$config"
+    launch "$config" "$@"
 }
 
 case "${1:-serve}" in
 serve)
     [ $# = 0 ] || shift
-    config=$(mktemp)
-    print_config "$@" > "$config"
-    launch "$config" "$@"
+    serve "$@"
     ;;
-test) exec sordini "$@" ;;
+test | help | -h | --help | -V | --version) exec sordini "$@" ;;
 --print-config) print_config ;;
 --launch) shift && launch "$@" ;;
 --get) value_of "$2" < "$3" ;;
-*) exec "$@" ;;
+--) shift && exec "$@" ;;
+-*) serve "$@" ;;
+*)
+    if ! command -v "$1" > /dev/null && sordini help "$1" > /dev/null 2>&1; then
+        exec sordini "$@"
+    fi
+    exec "$@"
+    ;;
 esac

@@ -7,6 +7,9 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+/// Text to print after the broker's own line. The image sets it to what Testcontainers waits for.
+const MESSAGE: &str = "SORDINI_READY_MESSAGE";
+
 /// What is announced, and where.
 pub struct Announcement {
     /// The line for standard output, until it is printed.
@@ -22,6 +25,10 @@ impl Announcement {
     /// Removes the file, which may be left from an earlier run.
     pub fn new(line: String, file: Option<(PathBuf, String)>) -> Result<Announcement> {
         file.iter().try_for_each(|(path, _)| remove(path))?;
+        let line = match std::env::var(MESSAGE) {
+            Ok(message) => format!("{line}\n{message}"),
+            Err(_) => line,
+        };
         Ok(Announcement { line: Some(line), file, is_ready: false, has_status: false })
     }
 
