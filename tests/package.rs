@@ -15,12 +15,30 @@ fn the_service_starts_with_what_the_package_brings() {
     let data = dir.path().join("data");
     let here = start
         .replace("/etc/sordini/server.properties", config.to_str().expect("text"))
+        .replace("${SORDINI_DATA}", "/var/lib/sordini")
         .replace("/var/lib/sordini", data.to_str().expect("text"));
     let mut command = Command::new(env!("CARGO_BIN_EXE_sordini"));
     let (mut child, line) = serve(command.args(here.split(' ')).args(["--listen", "127.0.0.1:0"]));
     child.kill().expect("it runs");
     child.wait().expect("it ends");
     assert!(line.starts_with("sordini is listening on ") && data.is_dir(), "{line:?}");
+}
+
+#[test]
+fn the_service_reads_the_data_directory_as_the_broker_does() {
+    let dir = scratch();
+    let file = dir.path().join("server.properties");
+    for (content, expected) in [
+        ("#log.dirs=/a\nunknown=1\n", Some("")),
+        ("log.dir=/a\n", Some("/a\n")),
+        ("log.dirs=/a\r\nlog.dirs : /b\\ \\\r\n c\r\nlog.dir=/d\r\n", Some("/b c\n")),
+        ("log.dirs=${undeclared:DIR}\n", None),
+    ] {
+        fs::write(&file, content).expect("written");
+        let out = sordini(["config", "data-dir", file.to_str().expect("text")], "");
+        let printed = out.status.success().then(|| text(&out.stdout));
+        assert_eq!(printed.as_deref(), expected, "{content:?}");
+    }
 }
 
 /// Runs a maintainer script with mocks of the system's tools, and returns what it would change.

@@ -20,10 +20,16 @@ pub enum ConfigCommand {
         /// Kafka's server.properties, or TOML
         file: PathBuf,
         #[command(flatten)]
-        overrides: OverrideArgs,
+        overrides: Box<OverrideArgs>,
         /// Print JSON
         #[arg(long)]
         json: bool,
+    },
+    /// Print the data directory that a file names in log.dirs or log.dir, or nothing
+    #[command(after_help = "Examples:\n  sordini config data-dir server.properties")]
+    DataDir {
+        /// Kafka's server.properties, or TOML
+        file: PathBuf,
     },
 }
 
@@ -38,7 +44,19 @@ Run it where the broker will run: it reads the environment, certificates and dat
 that `serve` would refuse the configuration, or that the object store does not work.";
 
 /// Runs the command.
-pub fn run(ConfigCommand::Check { file, overrides, json }: &ConfigCommand) -> Result<()> {
+pub fn run(command: &ConfigCommand) -> Result<()> {
+    match command {
+        ConfigCommand::Check { file, overrides, json } => print_check(file, overrides, *json),
+        ConfigCommand::DataDir { file } => {
+            if let Some(dir) = config::data_dir(file)? {
+                print(&format!("{}\n", dir.display()))?;
+            }
+            Ok(())
+        }
+    }
+}
+
+fn print_check(file: &std::path::Path, overrides: &OverrideArgs, json: bool) -> Result<()> {
     let (report, store, http) = check(file, overrides)?;
     let ConfigReport { keys: mut fates, errors, ports } = report;
     let mut general = String::new();
@@ -48,7 +66,7 @@ pub fn run(ConfigCommand::Check { file, overrides, json }: &ConfigCommand) -> Re
             false => drop(fates.insert(key.clone(), ("refused", story(error)))),
         }
     }
-    if *json {
+    if json {
         let keys = fates
             .iter()
             .map(|(key, (fate, why))| json!({ "key": key, "fate": fate, "reason": why }));

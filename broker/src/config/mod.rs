@@ -34,7 +34,7 @@ use sordini_core::config::batch_size::BatchBounds;
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::fate::Verdict;
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 const MESSAGE_BYTES: &str = "message.max.bytes";
 
@@ -53,6 +53,18 @@ pub struct ConfigReport {
 /// Validates a configuration file without binding a port or changing a file.
 pub fn check(file: &Path, overrides: &Overrides) -> Result<ConfigReport> {
     Ok(validate(file, overrides)?.0)
+}
+
+/// The data directory that a configuration file names, if any. Other keys may be invalid.
+pub fn data_dir(file: &Path) -> Result<Option<PathBuf>> {
+    let entries = sordini_client::properties::read(file)?;
+    let keys: properties::Keys = entries.into_iter().map(|one| (one.key, one.value)).collect();
+    let Some((key, value)) = keys.get_key_value("log.dirs").or(keys.get_key_value("log.dir"))
+    else {
+        return Ok(None);
+    };
+    let value = providers::resolve(key, value, &keys)?;
+    Ok((!value.is_empty()).then(|| PathBuf::from(value)))
 }
 
 fn validate(
