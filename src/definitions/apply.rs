@@ -46,6 +46,9 @@ pub struct ApplyArgs {
     /// segments requires
     #[arg(long)]
     internal_topics: bool,
+    /// Add the partitions that an existing topic lacks, which changes the partition of most keys
+    #[arg(long)]
+    add_partitions: bool,
     #[command(flatten)]
     confirm: Confirm,
     /// Print JSON
@@ -60,6 +63,7 @@ pub enum Change {
     CreateTopic(NewTopic),
     /// The first lookup of a coordinator creates its topic.
     CreateInternal(&'static str),
+    AddPartitions(String, i32),
     ConfigureTopic(String, Configs),
     ConfigureGroup(String, Configs),
     Quota(Quota),
@@ -172,7 +176,9 @@ fn plan(cluster: &mut Cluster, file: Definitions, args: &ApplyArgs) -> Result<Pl
             changes.push(Change::CreateTopic(new));
             continue;
         };
-        if wanted != DEFAULT && *found != wanted {
+        if args.add_partitions && *found < wanted {
+            changes.push(Change::AddPartitions(name.clone(), wanted));
+        } else if wanted != DEFAULT && *found != wanted {
             let remedy = match *found < wanted {
                 true => format!("add them with `sordini topic alter {name} --partitions {wanted}`"),
                 false => "partitions cannot be removed, so correct the file".into(),
@@ -290,6 +296,9 @@ impl Change {
                 ("create topic", json!(topic.name), values)
             }
             Change::CreateInternal(name) => ("create topic", json!(name), Value::Null),
+            Change::AddPartitions(name, total) => {
+                ("add partitions", json!(name), json!({ "partitions": total }))
+            }
             Change::ConfigureTopic(name, configs) => {
                 ("configure topic", json!(name), json!(configs))
             }
@@ -312,6 +321,9 @@ impl Change {
                     true => cluster.call_coordinators(keys, wait, nothing).map(drop),
                     false => cluster.call_transaction_coordinators(keys, wait, nothing).map(drop),
                 }
+            }
+            Change::AddPartitions(name, total) => {
+                admin::add_partitions(cluster, name, *total, false)
             }
             Change::ConfigureTopic(name, all) => admin::alter_configs(cluster, name, pairs(all)),
             Change::ConfigureGroup(name, all) => {

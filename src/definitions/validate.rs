@@ -54,6 +54,7 @@ fn check(cluster: &mut Cluster, change: &Change) -> Result<()> {
         }
         // The plan has compared the brokers' settings.
         Change::CreateInternal(_) => Ok(()),
+        Change::AddPartitions(name, total) => admin::add_partitions(cluster, name, *total, true),
         Change::ConfigureTopic(name, all) => {
             ConfigResource::Topic(name).alter(cluster, pairs(all), true)
         }

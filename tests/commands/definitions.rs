@@ -70,3 +70,18 @@ fn a_second_run_plans_nothing_however_values_are_spelt() {
     let said = apply(&all);
     assert!(said.contains("made 1 of 1 change\nleft 1 difference"), "{said}");
 }
+
+#[test]
+fn partitions_are_added_only_on_request() {
+    let dir = scratch();
+    let shell = Shell { broker: Broker::start(&dir.path().join("data"), &OPEN) };
+    let file = path(dir.path(), "file");
+    fs::write(&file, r#"{"topics": {"t": {"partitions": 3, "replicas": 1}}}"#).unwrap();
+    shell.ok("topic create t --partitions 2");
+    let apply = format!("definitions apply {file} --yes");
+    assert!(shell.refused(&apply).contains("has 2 partitions here"));
+    assert!(shell.ok(&format!("{apply} --add-partitions")).contains("add partitions"));
+    shell.ok(&apply);
+    shell.ok("topic alter t --partitions 4");
+    assert!(shell.refused(&format!("{apply} --add-partitions")).contains("cannot be removed"));
+}
