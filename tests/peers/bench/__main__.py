@@ -5,10 +5,11 @@ import signal
 import subprocess
 import sys
 import tempfile
+from contextlib import nullcontext
 from pathlib import Path
 from types import FrameType
 
-from . import certificates, machine, plan, preflight, tables
+from . import certificates, machine, plan, preflight, tables, volume
 from .errors import BenchError
 from .options import Options, parse
 from .plot import plot
@@ -28,7 +29,7 @@ def interrupt(number: int, _: FrameType | None) -> None:
 
 def render(results: Results, directory: Path) -> None:
     (directory / "tables.md").write_text(tables.report(results))
-    plot(results, directory / "latency.png")
+    plot(results, directory)
     for warning in tables.warnings(results):
         print(warning.replace("**", ""), file=sys.stderr)
     print(f"{tables.verdicts(results)}\n\nThe results are in {directory}")
@@ -38,7 +39,8 @@ def benchmark(options: Options) -> int:
     stages = plan.stages(options)
     seconds, space = plan.duration(stages), plan.disk_bytes(options, stages)
     minutes = max(1, round(seconds / 60))
-    estimate = f"about {minutes} min and up to {space / 1e9:.0f} GB in {options.directory}"
+    where = "memory" if options.cloud else options.directory
+    estimate = f"about {minutes} min and up to {space / 1e9:.0f} GB in {where}"
     if options.plan:
         print(f"{plan.describe(stages)}\nThe run takes {estimate}")
         return 0
@@ -47,7 +49,8 @@ def benchmark(options: Options) -> int:
     if (options.out / "results.json").exists():
         raise BenchError(f"{options.out} holds the results of another run; choose another --out")
     program, client = preflight.programs(options)
-    machine.check_disk(options.directory, space)
+    if not options.cloud:
+        machine.check_disk(options.directory, space)
     results = preflight.empty_results(options, program, client)
     (options.out / "logs").mkdir(parents=True, exist_ok=True)
     print(f"The run takes {estimate}; results go to {options.out}", file=sys.stderr)
@@ -56,8 +59,10 @@ def benchmark(options: Options) -> int:
     try:
         certificates.make(scratch)
         run = Run(options, program, client, scratch, results, progress)
-        for stage in stages:
-            plan.execute(run, stage)
+        run.disk.mkdir()
+        with volume.mounted(run.disk) if options.cloud else nullcontext():
+            for stage in stages:
+                plan.execute(run, stage)
         results.is_complete = True
     finally:
         shutil.rmtree(scratch, ignore_errors=True)

@@ -8,12 +8,13 @@ import subprocess
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
+from contextlib import ExitStack
 from pathlib import Path
 from typing import NamedTuple
 
 import brokers
 
-from . import proc
+from . import proc, volume
 from .children import spawn
 from .errors import BenchError
 
@@ -50,7 +51,10 @@ class Cluster(ABC):
 
     is_jvm = False
 
-    def __init__(self, name: str, nodes: int, parent: Path, logs: Path) -> None:
+    def __init__(
+        self, name: str, nodes: int, parent: Path, logs: Path, is_cloud: bool = False
+    ) -> None:
+        self.is_cloud, self.volumes = is_cloud, ExitStack()
         self.name, self.nodes, self.logs = name, nodes, logs
         self.ports = {n + 1: Ports(free_port(), free_port(), free_port()) for n in range(nodes)}
         self.directory = parent / f"{name}-{nodes}-{self.ports[1].plain}".replace(" ", "-").lower()
@@ -92,11 +96,21 @@ class Cluster(ABC):
     def resident(self) -> int:
         return sum(map(proc.resident, self.pids))
 
+    def disks(self) -> list[Path]:
+        """A directory on each."""
+        return [*map(self.data, self.ports)] if self.is_cloud else [self.directory]
+
+    def checkpoints(self) -> int | None:
+        """How many node 1 has taken. Several between two calls count as one."""
+        return None
+
     def prepare(self) -> None:
         """What precedes the first start, and does not count towards it."""
         self.directory.mkdir()
         for node in self.ports:
             write_properties(self.config(node), self.settings(node))
+            if self.is_cloud:
+                self.volumes.enter_context(volume.mounted(self.data(node)))
 
     def start(self, topics: int = 0) -> float:
         """Returns the seconds until Metadata lists all nodes, and so many topics."""
@@ -156,4 +170,5 @@ class Cluster(ABC):
 
     def remove(self) -> None:
         self.kill()
+        self.volumes.close()
         shutil.rmtree(self.directory, ignore_errors=True)

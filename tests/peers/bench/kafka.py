@@ -88,7 +88,7 @@ class Kafka(Cluster):
     is_jvm = True
 
     def __init__(self, run: Run, nodes: int, is_paused: bool = True) -> None:
-        super().__init__(KAFKA, nodes, run.scratch, run.logs)
+        super().__init__(KAFKA, nodes, run.scratch, run.logs, run.options.cloud)
         self.common = {
             "ssl.keystore.location": str(certificates.keystore(run.scratch)),
             "ssl.keystore.type": "PEM",

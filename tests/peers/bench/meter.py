@@ -30,13 +30,15 @@ class Meter:
             "machine": cluster.machine_cpu() if isinstance(cluster, Sordini) else 0,
             "compiler": kafka.compiler_cpu(cluster),
             "others": proc.others_cpu(),
+            "checkpoints": cluster.checkpoints() or 0,
+            "busy": sum(proc.machine_cpu()),
             "stolen": proc.machine_cpu()[1],
         }
 
     def written(self) -> int:
         """The device's count includes the file system's own writes, so it is preferred."""
-        device = proc.disk(self.cluster.directory)
-        return device.written if device else sum(map(proc.written_bytes, self.cluster.pids))
+        devices = [device.written for device in map(proc.disk, self.cluster.disks()) if device]
+        return sum(devices) if devices else sum(map(proc.written_bytes, self.cluster.pids))
 
     def stop(self, requests: int = 0) -> dict[str, float]:
         """`requests` is the total since the meter's creation."""
@@ -47,12 +49,14 @@ class Meter:
             "compiler_cores": max(0, used["compiler"]) / used["seconds"],
             "other_cores": used["others"] / used["seconds"],
             "stolen_cores": used["stolen"] / used["seconds"],
+            "busy_share": used["busy"] / used["seconds"] / len(os.sched_getaffinity(0)),
             "peak_bytes": sum(map(proc.peak_resident, self.cluster.pids)),
         }
         if requests:
             values["cpu_us"] = 1e6 * used["cpu"] / requests
         if requests and isinstance(self.cluster, Sordini):
             values["machine_us"] = 1e6 * used["machine"] / requests
+            values["checkpoints"] = used["checkpoints"]
         return values
 
     def written_per_byte(self, run: Run, produced: int) -> dict[str, float]:

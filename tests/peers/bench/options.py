@@ -6,14 +6,16 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
+from . import volume
 from .workloads import BULK, LOADS, SPREAD_FEW, Load
 
 ROOT = Path(__file__).resolve().parents[3]
 FULL_SECONDS = 60.0
 DESCRIPTION = """\
 Measures Sordini and Apache Kafka in turn, with the same clients, beside the bare disk and loopback.
-Writes results.json, tables.md and latency.png. The exit code is 1 if a measurement failed; a missed
-target is not a failure. Needs openssl and util-linux, and for Kafka Java 17 and Maven."""
+Writes results.json, tables.md, latency.png and timeline.png. Leaves out the figures of a Kafka that
+is not warm, and latencies from a saturated machine. The exit code is 1 if a measurement failed; a
+missed target is not a failure. Needs openssl and util-linux, and for Kafka Java 17 and Maven."""
 PARTS = {
     "startup": "start to the first response, also after kill -9",
     "loads": "the four loads, sustained with retention, beside the bare disk and loopback",
@@ -21,7 +23,7 @@ PARTS = {
     "fixed": "latency at 5,000 requests/s, as the median of five runs",
     "compressed": "small batches of zstd",
     "tls": "the four loads over TLS",
-    "rates": "latency at fixed rates",
+    "rates": "latency at fixed rates; with `synced`, also of a Kafka that syncs",
     "cold": "producers beside a reader of uncached data (one node)",
     "tools": "Kafka's producer, consumer and end-to-end tools",
     "shares": "Kafka's share consumer tool, with 8 consumers",
@@ -38,7 +40,7 @@ WITH_KAFKA = {"startup", "loads", "synced", "fixed", "tls", "rates", "cold", "to
 THREE_NODES = {"groups", "partitions", "failover"}
 WITH_KAFKA |= {"compressed", "mirror", *THREE_NODES}
 # The defaults under --targets.
-TARGETS = {"only": "loads,synced,fixed,tools", "seconds": 24.0, "warm_up": 45}
+TARGETS = {"only": "loads,synced,fixed,tools", "seconds": 24.0}
 ONE_NODE = {"startup", "cold", "validation", "threads", "budget", "idle"}
 # The parts that an option affects, by its flag and its field.
 AFFECTED = {
@@ -48,7 +50,7 @@ AFFECTED = {
     ("--retention-mib", "retention_mib"): set(PARTS)
     - {"startup", "partitions", "failover", "mirror"},
     ("--idle-partitions", "idle_partitions"): {"idle"},
-    ("--partitions", "partitions"): {"partitions"},
+    ("--partitions", "partitions"): {"partitions", "failover"},
 }
 
 
@@ -61,6 +63,7 @@ class Options:
     nodes: list[int]
     loads: list[Load]
     alone: bool
+    cloud: bool
     seconds: float
     rounds: int
     warm_up: float
@@ -130,17 +133,18 @@ def parse() -> Options:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     add = parser.add_argument
-    text = "only the targets for produce requests, in about 15 minutes; other options override it"
+    text = "only the targets for produce requests; other options override it"
     add("--targets", action="store_true", help=text)
     add("--only", metavar="PART,...", default=",".join(PARTS), help="default: all parts")
     add("--nodes", metavar="N,...", default="1,3", help="cluster sizes (default: 1,3)")
     names = ",".join(LOADS)
     add("--loads", metavar="LOAD,...", default=names, help=f"of the parts with loads ({names})")
     add("--alone", action="store_true", help="do not start Kafka's broker")
+    add("--cloud", action="store_true", help=f"{volume.DESCRIPTION}; needs root")
     text = "of a sustained load; the other measurements scale with it (default: 60)"
     add("--seconds", type=positive, default=FULL_SECONDS, help=text)
-    text = "repeat each measurement, and report medians (default: 1)"
-    add("--rounds", type=count, default=1, metavar="N", help=text)
+    text = "repeat each measurement, and report medians with their range (default: 3)"
+    add("--rounds", type=count, default=3, metavar="N", help=text)
     text = "limit of Kafka's warm-up, per node; TLS has a second, shorter one (default: 180)"
     add("--warm-up", type=whole, default=180, metavar="SECONDS", help=text)
     text = "retention.bytes of each partition, in MiB (default: 256)"

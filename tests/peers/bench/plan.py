@@ -153,7 +153,7 @@ def separate_steps(options: Options) -> list[Step]:
 
 
 def failover_steps(options: Options) -> list[Step]:
-    seconds = turns(options, CLIENT_START + failover.SHAPE.seconds, options.brokers)
+    seconds = turns(options, CLIENT_START + failover.SHAPE.seconds, 1 + options.brokers)
     seconds += 0 if options.alone else options.rounds * (3 * KAFKA_START + KAFKA_FAILOVER)
     step = Step("failover", seconds, lambda run, _: failover.measure(run), failover.NODES)
     return [step] if "failover" in options.only else []

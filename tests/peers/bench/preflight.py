@@ -13,7 +13,7 @@ from pathlib import Path
 
 import brokers
 
-from . import kafka, machine, mirror_maker, proc
+from . import kafka, machine, mirror_maker, proc, volume
 from .errors import BenchError
 from .options import FULL_SECONDS, ROOT, THREE_NODES, WITH_KAFKA, Options
 from .parts import rates
@@ -83,10 +83,11 @@ def identify(program: Path) -> str:
 
 
 def empty_results(options: Options, program: Path, client: Path) -> Results:
-    results = Results(invalid=validity(options))
+    results = Results(invalid=validity(options), is_cloud=options.cloud)
     if options.seconds < FULL_SECONDS:
         results.caveats.append(f"**Shortened:** loads ran for {options.seconds:g} s, not a minute.")
-    device = "the block device" if proc.disk(options.directory) else "the brokers' /proc/PID/io"
+    has_device = options.cloud or proc.disk(options.directory)
+    device = "the block device" if has_device else "the brokers' /proc/PID/io"
     results.environment = {
         "date": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()),
         "command": f"`{shlex.join(['tests/peers/bench.sh', *sys.argv[1:]])}`",
@@ -101,6 +102,8 @@ def empty_results(options: Options, program: Path, client: Path) -> Results:
         f"node, `acks=all`, `segment.bytes={SEGMENT_BYTES}`, "
         f"`retention.bytes={options.retention_mib << 20}`",
     }
+    if options.cloud:
+        results.environment["file system"] = volume.DESCRIPTION
     if needs_java(options):
         results.environment["Kafka"] = (
             f"{kafka.version()}, {machine.first_line('java', '-version')}, "

@@ -10,12 +10,15 @@ from typing import Any, NamedTuple, Self
 from .errors import BenchError
 
 SORDINI, KAFKA, BARE = "Sordini", "Kafka", "bare"
+KAFKA_SYNCING = "Kafka, syncing"
 INLINE, THREADED = "inline", "threaded"
 UNRESTRICTED, BUDGETED = "default budget", "128 MiB budget"
 FEW_IDLE, MANY_IDLE = "few idle partitions", "many idle partitions"
 CHECKED, UNCHECKED = "records validated", "only headers validated"
 RDKAFKA, JAVA = "librdkafka", "Java"
-LIBRARIES = (RDKAFKA, JAVA)
+RDKAFKA_PRODUCERS = 4
+RDKAFKAS = f"{RDKAFKA_PRODUCERS} librdkafka producers"
+LIBRARIES = (RDKAFKA, RDKAFKAS, JAVA)
 OWN_CONSUMER, JAVA_CONSUMER = "`sordini bench consume` from Kafka", "Java's consumer from Kafka"
 PRODUCERS, FIRST_COPY, MIRROR_MAKER = "producers to Sordini", "first copy", "MirrorMaker 2"
 
@@ -64,6 +67,7 @@ class Results:
     invalid: str = ""  # why the figures must not be quoted
     caveats: list[str] = field(default_factory=list)
     is_complete: bool = False
+    is_cloud: bool = False
     measurements: list[Measurement] = field(default_factory=list)
 
     def save(self, file: Path) -> None:
@@ -84,12 +88,15 @@ class Results:
     def of(self, part: str) -> list[Measurement]:
         return [one for one in self.measurements if one.part == part]
 
-    def median(self, part: str, nodes: int, case: str, broker: str, key: str) -> float | None:
-        found = [
+    def rounds(self, part: str, nodes: int, case: str, broker: str, key: str) -> list[float]:
+        return [
             one.values[key]
             for one in self.of(part)
             if (one.nodes, one.case, one.broker) == (nodes, case, broker) and key in one.values
         ]
+
+    def median(self, part: str, nodes: int, case: str, broker: str, key: str) -> float | None:
+        found = self.rounds(part, nodes, case, broker, key)
         return statistics.median(found) if found else None
 
 

@@ -35,6 +35,12 @@ class Run:
     results: Results
     progress: Progress
     turns: int = 0
+    current: Cluster | None = None  # whose turn it is
+
+    @property
+    def disk(self) -> Path:
+        """For measuring the bare disk."""
+        return self.scratch / "bare"
 
     @property
     def logs(self) -> Path:
@@ -80,6 +86,8 @@ class Run:
     def tick(self, observe: Observer | None = None) -> None:
         if shutil.disk_usage(self.scratch).free < FREE_BYTES_MIN:
             raise BenchError("the disk is nearly full; lower --retention-mib or free some space")
+        if self.current:
+            self.current.checkpoints()
         if observe:
             observe()
         self.progress.refresh()
@@ -96,10 +104,10 @@ class Run:
         while True:
             os.sync()
             cluster.check_alive()
-            cpu, disk = cluster.cpu(), proc.disk_busy(self.scratch)
+            cpu, disk = cluster.cpu(), sum(map(proc.disk_busy, cluster.disks()))
             self.sleep(TICK)
             cores = (cluster.cpu() - cpu) / TICK / cluster.nodes
-            disk_share = (proc.disk_busy(self.scratch) - disk) / TICK
+            disk_share = (sum(map(proc.disk_busy, cluster.disks())) - disk) / TICK
             if max(cores, disk_share) <= AT_REST or time.monotonic() > deadline:
                 return
 
@@ -127,6 +135,7 @@ class Run:
     def active(self, cluster: Cluster) -> Iterator[None]:
         """What the cluster leaves to write or delete is done before it is paused again."""
         try:
+            self.current = cluster
             cluster.resume()
             self.settle(cluster)
             try:
@@ -136,6 +145,7 @@ class Run:
                 raise
             self.settle(cluster)
         finally:
+            self.current = None
             cluster.pause()
 
     def measure(self, what: Measurement, take: Callable[[], Sample]) -> Sample | None:
@@ -153,13 +163,18 @@ class Run:
         return sample
 
     def turn(
-        self, part: str, case: str, cluster: Cluster, take: Callable[[Cluster], Sample]
+        self,
+        part: str,
+        case: str,
+        cluster: Cluster,
+        take: Callable[[Cluster], Sample],
+        name: str = "",
     ) -> Sample | None:
         def resumed() -> Sample:
             with self.active(cluster):
                 return take(cluster)
 
-        return self.measure(Measurement(part, cluster.nodes, case, cluster.name), resumed)
+        return self.measure(Measurement(part, cluster.nodes, case, name or cluster.name), resumed)
 
     def order(self, clusters: Sequence[Cluster]) -> Iterator[Cluster]:
         """The clusters once per round. Each round reverses the order, so that drift cancels out."""

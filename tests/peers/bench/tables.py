@@ -7,6 +7,7 @@ from . import targets
 from .flatness import COMPILING_CORES
 from .machine import BUSY_CORES
 from .markdown import duration, megabytes, memory, number, percent, table, whole
+from .refusals import refusal
 from .results import BARE, KAFKA, Results, nodes_title, ratio
 from .workloads import (
     BACKGROUND_RATE,
@@ -18,7 +19,6 @@ from .workloads import (
     PACED_RATE,
     SMALL,
     SPREAD_FEW,
-    is_saturated,
 )
 
 LISTED = 5  # measurements that a warning names
@@ -46,6 +46,7 @@ P50, P99, P999 = (Column(name, f"{name}_us", duration) for name in ("p50", "p99"
 CPU, CORES = Column("CPU per request", "cpu_us", duration), Column("cores", "cores", number)
 PEAK = Column("peak memory", "peak_bytes", memory)
 WRITTEN = Column("written per byte", "written_per_byte", number)
+CHECKPOINTS = Column("checkpoints", "checkpoints", whole)
 LOAD = [REQUESTS, BYTES, P50, P99, CPU, CORES, PEAK, WRITTEN]
 FIXED = f"{SMALL.title} at {BACKGROUND_RATE:,} requests/s"
 MACHINE = Column("machine thread's CPU per request", "machine_us", duration)
@@ -63,7 +64,7 @@ SECTIONS = [
         "Each connection sends its next request when the last is answered. CPU and resident memory"
         " are sums over the nodes. Bytes written to the disk are per byte produced and per replica;"
         " below 1, retention deleted data before it was written.",
-        [*LOAD, Column("of the bare writer", "of_bare", percent)],
+        [*LOAD, CHECKPOINTS, Column("of the bare writer", "of_bare", percent)],
     ),
     Section(
         BARE,
@@ -71,7 +72,7 @@ SECTIONS = [
         "Medians of measurements before, between and after the brokers' turns. The writer syncs"
         " each MiB for the two large loads, and otherwise one request of every connection at once."
         " It overwrites one file of 128 MiB for less than a second, so it creates and deletes none."
-        " Three nodes share the disk, so they are compared with a third of its rate. The appending"
+        " Three nodes that share a disk are compared with a third of its rate. The appending"
         " writer also syncs each MiB, but creates and deletes files of a segment's size.",
         [
             Column("synced writer, MB/s", "bytes_per_second", megabytes),
@@ -104,8 +105,10 @@ SECTIONS = [
         "partitions",
         "Many partitions",
         f"{PACED}, from an idempotent producer to one consumer. Latency counts from when a record"
-        " was due. A record that is unfinished at the end counts with its wait until then.",
-        [Column("partitions", "partitions", whole), *PACED_COLUMNS],
+        " was due. A record that is unfinished at the end counts with its wait until then."
+        " A librdkafka producer sends one partition per request, with five in flight per node; if"
+        " more producers lower the latency, that limit decided it.",
+        [Column("partitions", "partitions", whole), *PACED_COLUMNS, CHECKPOINTS],
     ),
     Section(
         "groups",
@@ -116,8 +119,8 @@ SECTIONS = [
     Section(
         "failover",
         "Failover",
-        f"librdkafka sends {PACED} of {SPREAD_FEW}, and node 2 gets `kill -9`. The clusters are"
-        " new, and have their default timeouts.",
+        f"librdkafka sends {PACED} of {SPREAD_FEW} or of many, and node 2 gets `kill -9`. The"
+        " clusters are new, and have their default timeouts.",
         [Column("longest wait for an acknowledgement", "longest_us", duration), UNFINISHED],
     ),
     Section(
@@ -236,7 +239,7 @@ def warnings(results: Results) -> Iterator[str]:
         if one.error:
             yield f"**Failed:** {one.title}: {' '.join(one.error.split())}"
         if one.part == "warm-up" and not one.values.get("is_flat", True):
-            yield f"**Never flat:** {one.title}. Kafka may be understated; raise `--warm-up`."
+            yield f"**Never flat:** {one.title}. Its figures are left out; raise `--warm-up`."
     for key, limit, what in (
         ("other_cores", BUSY_CORES, "Other processes used more than {} cores"),
         ("others_written", OTHERS_WRITTEN, "Other processes caused more than {:.0%} of the writes"),
@@ -260,10 +263,12 @@ def cell(results: Results, part: str, row: tuple[int, str, str], column: Column)
     # The small loads are bound by latency, not by the disk's rate.
     if column.key == "of_bare" and row[1] in (MEDIUM.title, LARGE.title):
         value = ratio(median("bytes_per_second"), targets.bare_rate(results, row[0], row[1]))
-    offered, achieved = median("offered"), median("requests_per_second")
-    if column in (P50, P99, P999) and offered and achieved and is_saturated(offered, achieved):
-        return "saturated"
-    return "" if value is None else column.format(value)
+    if value is None:
+        return ""
+    rounds = results.rounds(part, *row, column.key) or [value]
+    low, high = column.format(min(rounds)), column.format(max(rounds))
+    spread = f" ({low} to {high})" if low != high else ""
+    return refusal(results, part, *row, column.key) or column.format(value) + spread
 
 
 def figures(results: Results, section: Section) -> str | None:

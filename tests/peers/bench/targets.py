@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from .refusals import SATURATED, refusal, reported
 from .results import (
     BARE,
     BUDGETED,
@@ -17,6 +18,7 @@ from .results import (
     MIRROR_MAKER,
     OWN_CONSUMER,
     PRODUCERS,
+    RDKAFKA,
     SORDINI,
     THREADED,
     UNCHECKED,
@@ -32,6 +34,7 @@ from .workloads import (
     COMPRESSED,
     FEW_PARTITIONS,
     LARGE,
+    LOADS,
     MEDIUM,
     SINGLE,
     SMALL,
@@ -39,9 +42,6 @@ from .workloads import (
     Load,
     is_saturated,
 )
-
-DISK_SHARE, KAFKA_FACTOR = 0.85, 1.1
-OVERHEAD_US = 25
 
 
 class Target(NamedTuple):
@@ -53,76 +53,70 @@ class Target(NamedTuple):
 
     @property
     def verdict(self) -> str:
-        if self.ratio is None:
-            return "not measured"
         if self.undecided:
             return f"undecided: {self.undecided}"
+        if self.ratio is None:
+            return "not measured"
         is_met = self.ratio >= self.bound if self.is_minimum else self.ratio <= self.bound
         return "met" if is_met else "missed"
 
 
+def own_part(part: str) -> str:
+    """Sordini always syncs, so it has no turn in `synced`."""
+    return "loads" if part == "synced" else part
+
+
 def against_kafka(results: Results, part: str, nodes: int, load: Load, key: str) -> float | None:
-    # Sordini always syncs, so it has no turn of its own in that part.
-    own = results.median("loads" if part == "synced" else part, nodes, load.title, SORDINI, key)
-    return ratio(own, results.median(part, nodes, load.title, KAFKA, key))
+    own = reported(results, own_part(part), nodes, load.title, SORDINI, key)
+    return ratio(own, reported(results, part, nodes, load.title, KAFKA, key))
 
 
-def doubt_about_kafka(results: Results, nodes: int) -> str:
-    is_warm = results.median("warm-up", nodes, "plaintext", KAFKA, "is_flat")
-    return "" if is_warm else "Kafka was not warm"
+def bare_rate(results: Results, nodes: int, title: str) -> float | None:
+    """Bytes per second. Replicas that share one disk each have their share of the rate."""
+    rate = results.median(BARE, nodes, title, "", "bytes_per_second")
+    return ratio(rate, 1 if results.is_cloud else nodes)
 
 
-def bare_rate(
-    results: Results, nodes: int, title: str, key: str = "bytes_per_second"
-) -> float | None:
-    """Bytes per second. All replicas share one disk, so each has its share of the rate."""
-    return ratio(results.median(BARE, nodes, title, "", key), nodes)
+def versus(results: Results, part: str, nodes: int, load: Load, key: str) -> Target:
+    """Sordini's figure divided by Kafka's, with the target of being better."""
+    figures = [(own_part(part), nodes, load.title, SORDINI), (part, nodes, load.title, KAFKA)]
+    refused = (
+        (row[-1], refusal(results, *row, key)) for row in figures if results.rounds(*row, key)
+    )
+    undecided = ", ".join(f"{who} was {why}" for who, why in refused if why)
+    value = against_kafka(results, part, nodes, load, key)
+    what = {"p99_us": "p99", "cpu_us": "CPU per request"}.get(key, "rate")
+    name = f"{BACKGROUND_RATE:,} requests/s" if part == "fixed" else load.title
+    whose = "a syncing Kafka's" if part == "synced" else "Kafka's"
+    measure = f"{name}, {nodes_title(nodes)}: {what} / {whose}"
+    return Target(measure, value, 1, what == "rate", undecided)
 
 
-def bulk(results: Results, nodes: int, load: Load) -> Iterator[Target]:
-    def rate(broker: str) -> float | None:
-        return results.median("loads", nodes, load.title, broker, "bytes_per_second")
-
-    disk, kafka = bare_rate(results, nodes, load.title, "appended_per_second"), rate(KAFKA)
-    of_disk, of_kafka = disk and DISK_SHARE * disk, kafka and KAFKA_FACTOR * kafka
-    baselines = [x for x in (of_disk, of_kafka) if x]
-    value = ratio(rate(SORDINI), min(baselines, default=None))
-    name = f"{load.title}, {nodes_title(nodes)}"
-    writer = "the appending writer" if nodes == 1 else "a third of the appending writer"
-    measure = f"{name}: rate / the lower of 85 % of {writer} and 1.1 times Kafka's rate"
-    cold = doubt_about_kafka(results, nodes)
-    if len(baselines) < 2 and value is not None and value < 1:
-        undecided = "a baseline is missing"
-    else:
-        undecided = cold if min(baselines, default=None) == of_kafka else ""
-    yield Target(measure, value, 1, True, undecided)
-    p99 = against_kafka(results, "loads", nodes, load, "p99_us")
-    yield Target(f"{name}: p99 / Kafka's", p99, 1, False, cold)
+def bulk(results: Results, nodes: int, load: Load) -> Target:
+    rate = results.median("loads", nodes, load.title, SORDINI, "bytes_per_second")
+    measure = f"{load.title}, {nodes_title(nodes)}: rate / bare synced writes"
+    return Target(measure, ratio(rate, bare_rate(results, nodes, load.title)), 0.85, True)
 
 
 def single(results: Results) -> Target:
     sync = results.median(BARE, 1, SINGLE.title, "", "sync_us")
     exchange = results.median(BARE, 1, SINGLE.title, "", "exchange_us")
-    floor = sync + exchange + OVERHEAD_US if sync and exchange else None
-    p50 = results.median("loads", 1, SINGLE.title, SORDINI, "p50_us")
-    measure = f"{SINGLE.title}: p50 / (bare sync + bare round trip + {OVERHEAD_US} us)"
-    return Target(measure, ratio(p50, floor), 1, False)
+    floor = sync + exchange if sync and exchange else None
+    p50 = reported(results, "loads", 1, SINGLE.title, SORDINI, "p50_us")
+    measure = f"{SINGLE.title}: p50 / (bare sync + bare round trip)"
+    return Target(measure, ratio(p50, floor), 1.3, False)
 
 
-def tail(results: Results, nodes: int) -> Target:
-    def saturates(broker: str) -> bool:
-        achieved = results.median("fixed", nodes, SMALL.title, broker, "requests_per_second")
-        return achieved is not None and is_saturated(BACKGROUND_RATE, achieved)
-
-    measure = f"p99 at {BACKGROUND_RATE:,} requests/s, {nodes_title(nodes)}: Sordini's / Kafka's"
-    undecided = "Kafka is saturated" if saturates(KAFKA) else doubt_about_kafka(results, nodes)
-    value = against_kafka(results, "fixed", nodes, SMALL, "p99_us")
-    return Target(measure, value, 1, False, undecided)
+def failover(results: Results) -> Target:
+    cases = (spread_title(RDKAFKA, is_many=True), "")
+    waits = (results.median("failover", 3, case, SORDINI, "longest_us") for case in cases)
+    measure = f"longest wait after `kill -9`, many partitions / {SPREAD_FEW}"
+    return Target(measure, ratio(*waits), 2, False)
 
 
 def idle(results: Results) -> Target:
     def median(name: str, key: str) -> float | None:
-        return results.median("idle", 1, SMALL.title, name, key)
+        return reported(results, "idle", 1, SMALL.title, name, key)
 
     many = median(MANY_IDLE, "idle_partitions")
     beside = f"{many:,.0f}" if many else "many"
@@ -135,14 +129,15 @@ def idle(results: Results) -> Target:
 
 def spread(results: Results, library: str) -> Iterator[Target]:
     def median(is_many: bool, key: str) -> float | None:
-        return results.median("partitions", 3, spread_title(library, is_many), SORDINI, key)
+        return reported(results, "partitions", 3, spread_title(library, is_many), SORDINI, key)
 
     many = median(True, "partitions")
     name = f"{library}, {f'{many:,.0f}' if many else 'many'} partitions / {SPREAD_FEW}"
     undecided = "records were unfinished" if median(True, "unfinished") else ""
     for what, key, bound in (("p99", "p99_us", 10), ("CPU per record", "cpu_us", 1.25)):
         value = ratio(median(True, key), median(False, key))
-        yield Target(f"{name}: {what}", value, bound, False, undecided)
+        why = SATURATED if many and value is None and median(False, "partitions") else undecided
+        yield Target(f"{name}: {what}", value, bound, False, why)
 
 
 def first_copy(results: Results, nodes: int) -> Iterator[Target]:
@@ -162,16 +157,14 @@ def evaluate(results: Results) -> Iterator[Target]:
         return ratio(*(results.median(part, 1, load.title, name, key) for name in names))
 
     for nodes in (1, 3):
-        value = against_kafka(results, "loads", nodes, SMALL, "requests_per_second")
-        measure = f"{SMALL.title}, {nodes_title(nodes)}: rate / Kafka's"
-        yield Target(measure, value, 2.5, True, doubt_about_kafka(results, nodes))
-        value = ratio(1, against_kafka(results, "loads", nodes, SMALL, "cpu_us"))
-        measure = f"{SMALL.title} on {nodes_title(nodes)}: Kafka's CPU per request / Sordini's"
-        yield Target(measure, value, 2.5, True, doubt_about_kafka(results, nodes))
-    for nodes in (1, 3):
+        yield versus(results, "loads", nodes, SMALL, "cpu_us")._replace(bound=1 / 2.5)
+        for load in LOADS.values():
+            yield versus(results, "synced", nodes, load, "requests_per_second")
         for load in (MEDIUM, LARGE):
-            yield from bulk(results, nodes, load)
-    yield from (tail(results, nodes) for nodes in (1, 3))
+            yield bulk(results, nodes, load)
+            yield versus(results, "loads", nodes, load, "p99_us")
+        yield versus(results, "fixed", nodes, SMALL, "p99_us")
+    yield failover(results)
     yield single(results)
     for nodes in (1, 3):
         value = results.median("tools", nodes, "", SORDINI, "written_per_byte")
@@ -179,9 +172,9 @@ def evaluate(results: Results) -> Iterator[Target]:
         yield Target(measure, value, 1.25, False)
     for nodes in (1, 3):
         key = "consumed_per_second"
-        rates = (results.median("shares", nodes, "", who, key) for who in (SORDINI, KAFKA))
+        rates = (reported(results, "shares", nodes, "", who, key) for who in (SORDINI, KAFKA))
         measure = f"8 share consumers, {nodes_title(nodes)}: rate / Kafka's"
-        yield Target(measure, ratio(*rates), 1.5, True, doubt_about_kafka(results, nodes))
+        yield Target(measure, ratio(*rates), 1.5, True)
     for nodes in (1, 3):
         value = results.median("loads", nodes, MEDIUM.title, SORDINI, "written_per_byte")
         measure = f"{MEDIUM.title}, {nodes_title(nodes)}: bytes written per byte and replica"

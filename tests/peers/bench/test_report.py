@@ -28,6 +28,7 @@ from .results import (
     median_of,
     spread_title,
 )
+from .steady import Length
 from .workloads import MEDIUM, SINGLE, SMALL, Load
 
 
@@ -61,26 +62,25 @@ class ReportTest(unittest.TestCase):
         (target,) = [one for one in targets.evaluate(self.results) if words in one.measure]
         return target.ratio, target.verdict
 
-    def test_rounds_are_reduced_to_their_median(self) -> None:
+    def test_rounds_are_reduced_to_their_median_and_range(self) -> None:
         for rate in (10, 300, 900):
             self.add("loads", SMALL, SORDINI, requests_per_second=rate)
         self.add("loads", SMALL, KAFKA, requests_per_second=200)
-        self.assertEqual(self.target("4 KiB, one node"), (1.5, "missed"))
-        self.assertEqual(self.target("4 KiB, three nodes"), (None, "not measured"))
         self.assertIn("| 64 x 4 KiB | 1.50 | | | | | |", tables.report(self.results))
+        self.assertIn("| 300 (10 to 900) |", tables.report(self.results))
 
-    def test_either_baseline_meets_the_bulk_target(self) -> None:
-        self.add("loads", MEDIUM, SORDINI, bytes_per_second=425)
-        self.add(BARE, MEDIUM, "", appended_per_second=1000)
-        name = "100 KB, one node: rate"
-        self.assertEqual(self.target(name), (0.5, "undecided: a baseline is missing"))
-        self.add("loads", MEDIUM, KAFKA, bytes_per_second=386)
-        self.assertEqual(self.target(name), (425 / (1.1 * 386), "met"))
+    def test_a_load_is_extended_until_it_spans_two_checkpoints(self) -> None:
+        length = Length(10)
+        sample = length.measure(lambda seconds: Sample({"checkpoints": seconds // 15}))
+        self.assertEqual(sample.values, {"checkpoints": 2, "seconds": 40})
+        self.assertEqual(length.measure(lambda _: Sample({})).values, {"seconds": 40})
 
-    def test_three_replicas_share_the_bare_disk(self) -> None:
-        self.add("loads", MEDIUM, SORDINI, 3, bytes_per_second=850)
-        self.add(BARE, MEDIUM, "", 3, appended_per_second=3000)
-        self.assertEqual(self.target("100 KB, three nodes: rate"), (1, "met"))
+    def test_three_replicas_share_a_disk_but_no_cloud_volume(self) -> None:
+        self.add("loads", MEDIUM, SORDINI, 3, bytes_per_second=900)
+        self.add(BARE, MEDIUM, "", 3, bytes_per_second=3000)
+        self.assertEqual(self.target("100 KB, three nodes: rate / bare"), (0.9, "met"))
+        self.results.is_cloud = True
+        self.assertEqual(self.target("100 KB, three nodes: rate / bare"), (0.3, "missed"))
 
     def test_a_first_copy_is_compared_with_its_bottleneck(self) -> None:
         def add(case: str, **values: float) -> None:
@@ -96,22 +96,21 @@ class ReportTest(unittest.TestCase):
         add(MIRROR_MAKER, cpu_per_gb=4)
         self.assertEqual(self.target("copy, one node: CPU"), (0.25, "met"))
 
-    def test_one_request_in_flight_gets_25_us(self) -> None:
-        self.add(BARE, SINGLE, "", sync_us=55, exchange_us=20)
-        self.add("loads", SINGLE, SORDINI, p50_us=101)
-        self.assertEqual(self.target("one in flight"), (1.01, "missed"))
+    def test_one_request_in_flight_is_compared_with_a_sync_and_an_exchange(self) -> None:
+        self.add(BARE, SINGLE, "", sync_us=80, exchange_us=20)
+        self.add("loads", SINGLE, SORDINI, p50_us=131)
+        self.assertEqual(self.target("one in flight: p50"), (1.31, "missed"))
 
     def test_a_syncing_kafka_is_compared_with_the_sustained_load(self) -> None:
         self.add("loads", SMALL, SORDINI, requests_per_second=300)
         self.add("synced", SMALL, KAFKA, requests_per_second=50)
         self.assertIn("| 64 x 4 KiB | | | | | 6.00 | |", tables.report(self.results))
 
-    def test_a_saturated_kafka_is_no_baseline_for_the_tail(self) -> None:
-        for nodes, rate in ((1, 5000), (3, 4000)):
-            self.add("fixed", SMALL, SORDINI, nodes, requests_per_second=5000, p99_us=300)
-            self.add("fixed", SMALL, KAFKA, nodes, requests_per_second=rate, p99_us=200)
-        self.assertEqual(self.target("requests/s, one node"), (1.5, "missed"))
-        self.assertEqual(self.target("requests/s, three"), (1.5, "undecided: Kafka is saturated"))
+    def test_a_saturated_machine_gives_a_rate_but_no_latency(self) -> None:
+        self.add("fixed", SMALL, SORDINI, p99_us=300, busy_share=0.5)
+        self.add("fixed", SMALL, KAFKA, requests_per_second=555, p99_us=777, busy_share=0.95)
+        self.assertEqual(self.target("requests/s, one"), (None, "undecided: Kafka was saturated"))
+        self.assertIn("| Kafka | 555 | | saturated |", tables.report(self.results))
 
     def test_threaded_is_divided_by_inline(self) -> None:
         self.add("threads", SMALL, INLINE, machine_us=20)
@@ -131,15 +130,18 @@ class ReportTest(unittest.TestCase):
         runs = [Sample({"p99_us": p99}, p99) for p99 in (300, 90_000, 320, 310, 290)]
         self.assertEqual(median_of(runs), Sample({"p99_us": 310}, [300, 90_000, 320, 310, 290]))
 
-    def test_a_cold_kafka_decides_nothing(self) -> None:
-        self.add("loads", SMALL, SORDINI, 3, requests_per_second=300)
-        self.add("loads", SMALL, KAFKA, 3, requests_per_second=100)
-        self.assertEqual(self.target("4 KiB, three nodes"), (3, "undecided: Kafka was not warm"))
+    def test_a_kafka_that_is_cold_or_compiles_again_is_not_reported(self) -> None:
+        for nodes, title, compiling in ((3, "three nodes", 0), (1, "one node", 0.5)):
+            self.add("loads", SMALL, SORDINI, nodes, cpu_us=100)
+            self.add("loads", SMALL, KAFKA, nodes, cpu_us=777, compiler_cores=compiling)
+            verdict = (None, "undecided: Kafka was not warm")
+            self.assertEqual(self.target(f"4 KiB, {title}: CPU"), verdict)
+        self.assertNotIn("777", tables.report(self.results))
 
     def test_a_failed_turn_is_reported_and_has_no_figure(self) -> None:
         self.results.measurements.append(Measurement("loads", 1, SMALL.title, KAFKA, error="died"))
-        self.add("loads", SMALL, SORDINI, requests_per_second=300)
-        self.assertEqual(self.target("4 KiB, one node"), (None, "not measured"))
+        self.add("loads", SMALL, SORDINI, cpu_us=300)
+        self.assertEqual(self.target("4 KiB, one node: CPU"), (None, "not measured"))
         self.assertIn("64 x 4 KiB, Kafka: died", tables.report(self.results))
 
     def test_each_cluster_size_lists_its_rates_in_order(self) -> None:
@@ -152,7 +154,7 @@ class ReportTest(unittest.TestCase):
     def test_a_saturated_load_has_no_latency(self) -> None:
         for name in (FEW_IDLE, MANY_IDLE):
             self.add("idle", SMALL, name, offered=100, requests_per_second=50, p99_us=777)
-        self.assertEqual(self.target("idle"), (1, "undecided: the baseline is saturated"))
+        self.assertEqual(self.target("idle"), (None, "undecided: the baseline is saturated"))
         self.assertNotIn("777", tables.report(self.results))
 
     def test_a_saved_run_keeps_its_warnings(self) -> None:

@@ -6,6 +6,7 @@ MIB = 1 << 20
 PARTITIONS = 12
 SEGMENT_BYTES = 64 * MIB
 BUDGET_BYTES = 128 * MIB
+SYNCING = "flush.messages=1"  # a topic config of Kafka
 FEW_PARTITIONS = 50
 # The loads of real client libraries.
 PACED_RATE, PACED_RECORD_BYTES = 2_000, 1024

@@ -4,6 +4,8 @@
 
     BOOTSTRAP TOPIC PARTITIONS GROUPS RATE RECORDS PATIENCE_SECONDS DIRECTORY
 
+`rdkafka.py` takes its number of producers before them.
+
 A client writes to every partition, waits until each group has read that, and creates `ready`. Once
 `go` exists, it sends the records. It ends when all are acknowledged and read, or PATIENCE_SECONDS
 after the last was due. `waits` then has one line for the producer and one for each group: for every
@@ -24,10 +26,10 @@ from ..children import spawn
 from ..cluster import Cluster
 from ..errors import BenchError
 from ..meter import Meter
-from ..results import JAVA, Sample
+from ..results import JAVA, RDKAFKA_PRODUCERS, RDKAFKAS, Sample
 from ..run import OVERRUN, Job, Run
 from ..workloads import PACED_RATE, PACED_RECORD_BYTES
-from .figures import Waits, figures
+from .figures import Waits, course, figures
 
 HERE = Path(__file__).resolve().parent
 POLL = 0.05  # seconds
@@ -76,7 +78,8 @@ class Client:
 
 def program(run: Run, library: str) -> list[str]:
     if library != JAVA:
-        return [sys.executable, "-P", str(HERE / "rdkafka.py")]
+        producers = RDKAFKA_PRODUCERS if library == RDKAFKAS else 1
+        return [sys.executable, "-P", str(HERE / "rdkafka.py"), str(producers)]
     classes = run.scratch / "classes"
     if not (classes / "Paced.class").exists():
         source = str(HERE / "Paced.java")
@@ -114,4 +117,4 @@ def measure(run: Run, cluster: Cluster, topic: str, shape: Shape) -> Sample:
             raise BenchError(f"no record was acknowledged; see {client.log}")
         used = meter.stop(stored)
     written = meter.written_per_byte(run, stored * PACED_RECORD_BYTES)
-    return Sample(figures(waits) | used | written)
+    return Sample(figures(waits) | used | written, {"course": course(waits)})

@@ -27,6 +27,16 @@ def percentile(values: Sequence[float], share: float) -> float:
     return sorted(values)[int(share * (len(values) - 1))]
 
 
+def course(waits: Waits) -> list[dict[str, float]]:
+    """The p99 of the records that were due in each second, as in `sordini bench --json`."""
+    row = measured(waits, waits.acknowledged)
+    windows = (row[at : at + waits.rate] for at in range(0, len(row), waits.rate))
+    return [
+        {"until_seconds": second, "latency_p99_us": percentile(window, 0.99)}
+        for second, window in enumerate(windows, 1)
+    ]
+
+
 def figures(waits: Waits) -> dict[str, float]:
     acknowledged = measured(waits, waits.acknowledged)
     end = len(waits.acknowledged) / waits.rate

@@ -20,14 +20,16 @@ STEP = 0.001  # seconds; it bounds the precision of the waits
 class Load:
     """One thread serves all clients: Python threads would add their own switching delays."""
 
-    def __init__(self, bootstrap: str, topic: str, groups: int, rate: int, records: int) -> None:
+    def __init__(
+        self, bootstrap: str, topic: str, groups: int, rate: int, records: int, producers: int
+    ) -> None:
         self.topic, self.rate, self.tag = topic, rate, random.getrandbits(63)
         self.padding = os.urandom(RECORD_BYTES - HEAD.size)
         self.waits = [[-1] * records for _ in range(1 + groups)]
         self.pending, self.start = 0, 0.0
         common = {"bootstrap.servers": bootstrap, "log_level": 3}
         producer = {"enable.idempotence": True, "queue.buffering.max.messages": 0}
-        self.producer = Producer({**common, **producer})
+        self.producers = [Producer({**common, **producer}) for _ in range(producers)]
         self.consumers = [
             Consumer({**common, "group.id": f"{self.tag}-{n}", "auto.offset.reset": "earliest"})
             for n in range(groups)
@@ -38,7 +40,8 @@ class Load:
     def send(self, number: int, partition: int) -> None:
         value = HEAD.pack(self.tag, number) + self.padding
         done = partial(self.delivered, number)
-        self.producer.produce(self.topic, value, partition=partition, on_delivery=done)
+        producer = self.producers[partition % len(self.producers)]
+        producer.produce(self.topic, value, partition=partition, on_delivery=done)
         self.pending += len(self.waits)
 
     def delivered(self, number: int, error: object, _: object) -> None:
@@ -56,7 +59,8 @@ class Load:
 
     def step(self) -> None:
         time.sleep(STEP)
-        self.producer.poll(0)
+        for producer in self.producers:
+            producer.poll(0)
         for row, consumer in enumerate(self.consumers, 1):
             for message in consumer.consume(1000, 0):
                 value = None if message.error() else message.value()
@@ -65,8 +69,9 @@ class Load:
 
     def prime(self, partitions: int) -> None:
         # A broker may list a new topic before all of its partitions.
-        while len(self.producer.list_topics(self.topic).topics[self.topic].partitions) < partitions:
-            time.sleep(0.1)
+        for producer in self.producers:
+            while len(producer.list_topics(self.topic).topics[self.topic].partitions) < partitions:
+                time.sleep(0.1)
         for number in range(max(partitions, self.rate)):
             self.send(PRIMER, number % partitions)
         while self.pending > 0:
@@ -84,9 +89,9 @@ class Load:
 
 
 def main() -> None:
-    bootstrap, topic, *numbers, patience, name = sys.argv[1:]
+    producers, bootstrap, topic, *numbers, patience, name = sys.argv[1:]
     partitions, groups, rate, records = map(int, numbers)
-    directory, load = Path(name), Load(bootstrap, topic, groups, rate, records)
+    directory, load = Path(name), Load(bootstrap, topic, groups, rate, records, int(producers))
     load.prime(partitions)
     (directory / "ready").touch()
     while not (directory / "go").exists():

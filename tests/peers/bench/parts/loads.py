@@ -9,7 +9,8 @@ from ..cluster import Cluster
 from ..options import Options
 from ..results import BARE, Measurement, Sample
 from ..run import Run
-from ..workloads import COMPRESSED, LARGE, MEDIUM, MIB, SINGLE, SMALL, Load
+from ..steady import Length
+from ..workloads import COMPRESSED, LARGE, MEDIUM, MIB, SINGLE, SMALL, SYNCING, Load
 
 LIMITS = 4  # that `sordini bench --limits-only` measures
 
@@ -28,12 +29,12 @@ def bare(run: Run, load: Load) -> Sample:
     if load in (MEDIUM, LARGE):
         connections, size = 1, MIB
     words = [f"--connections={connections}", f"--request-bytes={size}", "--json"]
-    words += [f"--limits={run.scratch}", f"--seconds={bare_seconds(run.options)}"]
+    words += [f"--limits={run.disk}", f"--seconds={bare_seconds(run.options)}"]
     limits = json.loads(run.execute([str(run.client), "bench", "--limits-only", *words]))["limits"]
     values = {"bytes_per_second": limits["synced_write_requests_per_second"] * size}
     if load in (MEDIUM, LARGE):
         seconds = append_seconds(run.options)
-        values["appended_per_second"] = appender.bytes_per_second(run.scratch, seconds)
+        values["appended_per_second"] = appender.bytes_per_second(run.disk, seconds)
     if load == SINGLE:
         values |= {"sync_us": limits["sync_us_p50"], "exchange_us": limits["exchange_us_p50"]}
     if load == SMALL:
@@ -43,7 +44,13 @@ def bare(run: Run, load: Load) -> Sample:
 
 def plaintext(load: Load, run: Run, clusters: Sequence[Cluster]) -> None:
     hardware = Measurement(BARE, clusters[0].nodes, load.title, "")
-    produce = partial(client.produce, run, load=load, seconds=run.options.load_seconds(load))
+    length = Length(run.options.load_seconds(load))
+
+    def produce(cluster: Cluster) -> Sample:
+        take = partial(client.produce, run, cluster, load)
+        # Large batches bypass the journal, and one request in flight takes minutes to fill it.
+        return length.measure(take) if load == SMALL else take(length.seconds)
+
     run.measure(hardware, partial(bare, run, load))
     for cluster in run.order(clusters):
         run.turn("loads", load.title, cluster, produce)
@@ -52,11 +59,11 @@ def plaintext(load: Load, run: Run, clusters: Sequence[Cluster]) -> None:
 
 def synced_seconds(options: Options) -> float:
     """Kafka builds up no backlog in the page cache when it syncs, so a short load is steady."""
-    return options.share(4)
+    return max(options.share(4), min(options.seconds, 5))
 
 
 def synced(load: Load, run: Run, clusters: Sequence[Cluster]) -> None:
-    seconds, settings = synced_seconds(run.options), ["flush.messages=1"]
+    seconds, settings = synced_seconds(run.options), [SYNCING]
     produce = partial(client.produce, run, load=load, seconds=seconds, settings=settings)
     for cluster in run.order([cluster for cluster in clusters if cluster.is_jvm]):
         run.turn("synced", load.title, cluster, produce)

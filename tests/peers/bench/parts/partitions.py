@@ -1,6 +1,7 @@
 """The same paced records in few and in many partitions, with one consumer group."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 
 from .. import client
@@ -9,6 +10,7 @@ from ..options import Options
 from ..paced import driver
 from ..results import LIBRARIES, Sample, spread_title
 from ..run import Run
+from ..steady import Length
 from ..workloads import SPREAD_FEW
 
 
@@ -23,20 +25,22 @@ def has_turn(options: Options, partitions: int, is_jvm: bool) -> bool:
 
 def measure(run: Run, clusters: Sequence[Cluster]) -> None:
     """The topics stay, since Kafka takes long to delete them: this is the clusters' last step."""
-    length = seconds(run.options)
+    patience, length = seconds(run.options), Length(seconds(run.options))
     topics: dict[tuple[Cluster, int], str] = {}
 
     def take(shape: driver.Shape, cluster: Cluster) -> Sample:
         key = (cluster, shape.partitions)
         if key not in topics:
             topics[key] = client.create_topic(run, cluster, shape.partitions)
-        sample = driver.measure(run, cluster, topics[key], shape)
-        return Sample(sample.values | {"partitions": shape.partitions})
+        sample = length.measure(
+            lambda time: driver.measure(run, cluster, topics[key], replace(shape, seconds=time))
+        )
+        return Sample(sample.values | {"partitions": shape.partitions}, sample.raw)
 
     for partitions in (SPREAD_FEW, run.options.partitions):
         chosen = [one for one in clusters if has_turn(run.options, partitions, one.is_jvm)]
         for library in LIBRARIES:
-            shape = driver.Shape(library, partitions, 1, length, patience=length)
+            shape = driver.Shape(library, partitions, 1, length.seconds, patience)
             case = spread_title(library, is_many=partitions != SPREAD_FEW)
             for cluster in run.order(chosen):
                 run.turn("partitions", case, cluster, partial(take, shape))

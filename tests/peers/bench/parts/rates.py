@@ -8,12 +8,13 @@ from .. import client
 from ..cluster import Cluster
 from ..meter import Meter
 from ..options import Options
-from ..results import Sample, median_of
+from ..refusals import BUSY_SHARE
+from ..results import KAFKA_SYNCING, Sample, median_of
 from ..run import Run
-from ..workloads import BACKGROUND_RATE, FIXED_RUNS, SMALL
+from ..workloads import BACKGROUND_RATE, FIXED_RUNS, SMALL, SYNCING
 from .warmup import LEAD_IN
 
-FIRST_RATE = {1: 2_000, 3: 1_000}  # requests per second, by the number of nodes
+FIRST_RATE = {1: 500, 3: 250}  # requests per second, by the number of nodes
 # Lower than the share that counts as saturated, so that one stall does not end a curve.
 KEEPS_UP = 0.85
 # How many rates the plan expects.
@@ -21,28 +22,41 @@ EXPECTED = {1: 10, 3: 9}
 
 
 def seconds(options: Options) -> float:
-    return options.share(10)
+    return max(options.share(10), min(options.seconds, 3))
 
 
 def ladder(first: int) -> Iterator[int]:
-    """1, 2, 3, 4, 6, 8, 12... times the first rate. Doubling would step over the curve's knee."""
-    yield first
-    for doublings in itertools.count():
+    """1, 4, 8, 16, 24, 32, 48... times the first rate. Doubling would step over the knee."""
+    yield from (first, 4 * first, 8 * first)
+    for doublings in itertools.count(3):
         yield from (2 * first << doublings, 3 * first << doublings)
 
 
-def measure(run: Run, clusters: Sequence[Cluster]) -> None:
-    """Raises the rate until no broker keeps up."""
+def climb(run: Run, clusters: Sequence[Cluster], *settings: str, name: str = "") -> None:
+    """Raises the rate until no broker keeps up without saturating the machine."""
     rates, remaining = ladder(FIRST_RATE[clusters[0].nodes]), list(clusters)
     while remaining:
-        rate = next(rates)
-        produce = partial(client.produce, run, load=SMALL, seconds=seconds(run.options), rate=rate)
+        rate, length = next(rates), seconds(run.options)
+        produce = partial(
+            client.produce, run, load=SMALL, seconds=length, rate=rate, settings=settings
+        )
         kept_up = set()
         for cluster in run.order(remaining):
-            sample = run.turn("rates", f"{rate:,}/s", cluster, produce)
-            if sample and sample.values["requests_per_second"] >= KEEPS_UP * rate:
+            sample = run.turn("rates", f"{rate:,}/s", cluster, produce, name)
+            if sample and has_room(sample, rate):
                 kept_up.add(cluster)
         remaining = [cluster for cluster in remaining if cluster in kept_up]
+
+
+def has_room(sample: Sample, rate: int) -> bool:
+    values = sample.values
+    return values["requests_per_second"] >= KEEPS_UP * rate and values["busy_share"] <= BUSY_SHARE
+
+
+def measure(run: Run, clusters: Sequence[Cluster]) -> None:
+    climb(run, clusters)
+    if "synced" in run.options.only:
+        climb(run, [one for one in clusters if one.is_jvm], SYNCING, name=KAFKA_SYNCING)
 
 
 def fixed_seconds(options: Options) -> float:

@@ -11,7 +11,7 @@ from ..meter import Meter
 from ..options import Options
 from ..results import Sample
 from ..run import Run
-from ..workloads import COMPRESSED, LARGE, MEDIUM, PARTITIONS, SINGLE, SMALL
+from ..workloads import COMPRESSED, LARGE, MEDIUM, PARTITIONS, SINGLE, SMALL, SYNCING
 
 # The other loads come first, so that the JIT does not specialize the code for one of them.
 FIRST = (LARGE, MEDIUM, SINGLE)
@@ -19,7 +19,7 @@ LEAD_IN = 0.2  # seconds before each window, for its new connections
 
 
 def window(options: Options) -> float:
-    return options.share(20)
+    return max(options.share(20), min(options.seconds, 3))
 
 
 def limit(options: Options, nodes: int, tls: bool) -> float:
@@ -43,6 +43,9 @@ def warm_kafka(run: Run, tls: bool, cluster: Cluster) -> Sample:
             if time.monotonic() < deadline:
                 words = load.arguments()
                 run.execute(client.bench(run, cluster, topic, seconds, *words, tls=tls, lead_in=0))
+    if "synced" in run.options.only and not tls and time.monotonic() < deadline:
+        with kafka.compiling_first(cluster):
+            client.produce(run, cluster, SMALL, seconds, settings=[SYNCING])
     with kafka.compiling_first(cluster), client.topic(run, cluster, PARTITIONS) as topic:
         words = SMALL.arguments()
         command = client.bench(run, cluster, topic, seconds, *words, tls=tls, lead_in=LEAD_IN)
