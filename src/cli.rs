@@ -102,8 +102,8 @@ enum Command {
     #[command(after_help = "Examples:\n  sordini logout --profile prod")]
     Logout(login::ProfileArg),
     /// Write the state of a cluster to one file without secrets, for a bug report
-    #[command(after_help = cluster::diagnostics::EXAMPLES)]
-    Diagnostics(cluster::diagnostics::DiagnosticsArgs),
+    #[command(after_help = crate::diagnostics::EXAMPLES)]
+    Diagnostics(crate::diagnostics::DiagnosticsArgs),
     /// Check whether a broker responds: exit code 0 if it does, 1 if not
     #[command(after_help = HEALTH_EXAMPLES)]
     Health(health::HealthArgs),
@@ -208,7 +208,7 @@ impl Cli {
             Command::Profile(command) => profile::run(command),
             Command::Login(args) => login::log_in(args),
             Command::Logout(args) => login::log_out(args),
-            Command::Diagnostics(args) => cluster::diagnostics::run(&args),
+            Command::Diagnostics(args) => crate::diagnostics::run(&args),
             Command::Health(args) => health::run(&args),
             Command::Produce(args) => produce::run(args),
             Command::Consume(args) => consume::run(args),

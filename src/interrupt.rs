@@ -1,18 +1,15 @@
 //! The first Ctrl-C or SIGTERM ends a long command in order: what is under way comes to its end,
 //! and nothing is left behind. The second ends it at once.
 
+pub use sordini_admin::interrupt::came;
 use std::process::exit;
 use std::sync::Once;
-use std::sync::atomic::{AtomicU8, Ordering};
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// What a shell takes for an end by these signals.
 const BY_SIGINT: u8 = 130;
 const BY_SIGTERM: u8 = 143;
-
-/// The exit code of the signal that came; 0 before.
-static CAME: AtomicU8 = AtomicU8::new(0);
 
 /// From now on the first signal is answered with `notice` and heeded by whoever asks [`came`].
 /// Where signals cannot be had, they do what they always do.
@@ -30,11 +27,6 @@ pub fn heed(notice: &'static str) {
     });
 }
 
-/// The exit code for a command that was interrupted; none if nobody did.
-pub fn came() -> Option<u8> {
-    Some(CAME.load(Ordering::Relaxed)).filter(|code| *code != 0)
-}
-
 fn watch(runtime: &Runtime, mut interrupt: Signal, mut terminate: Signal, notice: &str) {
     let mut next = || {
         runtime.block_on(async {
@@ -44,7 +36,7 @@ fn watch(runtime: &Runtime, mut interrupt: Signal, mut terminate: Signal, notice
             }
         })
     };
-    CAME.store(next(), Ordering::Relaxed);
+    sordini_admin::interrupt::record(next());
     eprintln!("{notice}");
     exit(next().into());
 }

@@ -7,7 +7,7 @@
 //! | [`serve`] | one broker, with its HTTP server |
 //! | [`dev`] | a whole cluster in one process |
 //! | [`test_broker`] | brokers for tests, in memory, that fail on demand |
-//! | [`topic`], [`trim`], [`group`], [`acl`], [`produce`], [`consume`] | those commands |
+//! | [`topic`], [`group`], [`acl`], [`produce`], [`consume`] | those commands |
 //! | [`broker`], [`quota`], [`schema`], [`token`], [`transaction`], [`client_metrics`] | others |
 //! | [`definitions`] | topics, configs, ACLs and quotas, from one cluster to another |
 //! | [`profile`], [`registry`] | named connection settings; the client of a schema registry |
@@ -29,58 +29,49 @@
 //! | [`build`] | which build this is |
 //! | `missing` | errors for the parts that a build without default features lacks |
 //!
+//! The commands that administer a running cluster are in [`sordini_admin`].
+//!
 //! A command returns an error with its whole story as context; here it is printed, and becomes the
 //! exit code: 0 done, 1 failed, 2 not understood (for `sim` also a scenario that cannot be read),
 //! 3 incomplete, 130 or 143 interrupted.
 
-mod acl;
 mod allocator;
 mod backup;
 mod bench;
-mod broker;
 mod build;
 mod check;
 mod cli;
 mod client_metrics;
-mod cluster;
-mod confirm;
-mod connect;
 mod consume;
 mod cpu;
 mod definitions;
 mod dev;
+mod diagnostics;
 mod dump;
 mod export;
-mod group;
 mod health;
 mod import;
 mod interrupt;
 mod login;
-mod mirror;
 #[cfg(not(all(feature = "sim", feature = "test-broker", feature = "tiered")))]
 mod missing;
-mod output;
 mod private;
 mod produce;
-mod profile;
-mod quota;
 mod registry;
 mod schema;
 mod serve;
 #[cfg(feature = "sim")]
 mod sim;
-mod store;
 #[cfg(feature = "test-broker")]
 mod test_broker;
 mod token;
-mod topic;
-mod transaction;
-mod trim;
-mod units;
-mod user;
 mod watch;
 
 use clap::Parser;
+use sordini_admin::{
+    acl, broker, cluster, confirm, connect, group, mirror, output, profile, quota, store, topic,
+    transaction, units, user,
+};
 use std::io::Write;
 use std::process::ExitCode;
 
@@ -106,7 +97,7 @@ fn main() -> ExitCode {
             let _ = writeln!(std::io::stderr(), "sordini: {}", output::story(&error));
             // That it was interrupted is no news where the cluster lost something.
             let is_verdict = error.is::<watch::Broken>();
-            let code = if error.is::<output::Incomplete>() { output::Incomplete::CODE } else { 1 };
+            let code = output::exit_code(&error);
             interrupt::came().filter(|_| !is_verdict).unwrap_or(code).into()
         }
     }

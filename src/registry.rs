@@ -11,6 +11,8 @@ use clap::Args;
 pub use convert::Converter;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
+use sordini_admin::registry::{PREFIX, SOURCE, TOKEN, USER_INFO};
+pub use sordini_admin::registry::{URL, URL_VARIABLE, urls};
 use sordini_broker::TlsConnector;
 use sordini_client::client_properties::{self, Properties};
 use sordini_client::{Credentials, RETRY_BACKOFF, Security};
@@ -21,29 +23,11 @@ use ureq::http::{Request, Uri};
 use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{Connector, TcpConnector};
 
-/// The property that has the URLs.
-pub const URL: &str = "schema.registry.url";
-/// The environment variable that has them.
-pub const URL_VARIABLE: &str = "SORDINI_REGISTRY";
-/// The keys below may also begin with this, and so may any `ssl.*` key.
-const PREFIX: &str = "schema.registry.";
-const USER_INFO: &str = "basic.auth.user.info";
-const SOURCE: &str = "basic.auth.credentials.source";
-const TOKEN: &str = "bearer.auth.token";
-
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const RESPONSE_BYTES_MAX: u64 = 64 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The registry retries a change for 20 s, and may wait for a worker before.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(90);
-
-/// Whether a client property is one of the registry's.
-pub fn is_supported(key: &str) -> bool {
-    let own = key.strip_prefix(PREFIX);
-    key == URL
-        || [USER_INFO, SOURCE, TOKEN].contains(&own.unwrap_or(key))
-        || own.is_some_and(|key| key.starts_with("ssl.") && client_properties::is_supported(key))
-}
 
 /// Which registry to use.
 #[derive(Args, Clone, Debug)]
@@ -94,19 +78,6 @@ pub struct Decoded {
     /// Its Protobuf message, unless that is the schema's first.
     pub message: Option<String>,
     pub json: String,
-}
-
-/// Splits URLs at commas, and checks them.
-pub fn urls(text: &str) -> Result<Vec<Uri>> {
-    let parse = |url: &str| {
-        let uri = url.trim().parse::<Uri>().ok();
-        let uri = uri.filter(|uri| matches!(uri.scheme_str(), Some("http" | "https")));
-        let uri = uri.context("expected a URL such as http://127.0.0.1:8081")?;
-        let has_login = uri.authority().is_some_and(|host| host.as_str().contains('@'));
-        ensure!(!has_login, "give the credentials as -X {USER_INFO}=NAME:PASSWORD, not in the URL");
-        Ok(uri)
-    };
-    text.split(',').map(parse).collect()
 }
 
 impl Registry {

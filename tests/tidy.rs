@@ -19,8 +19,9 @@ pub fn read(path: impl AsRef<Path>) -> String {
 
 /// The folders and pages at the root. Whatever else is there is a user's: the README's examples
 /// leave files in the clone. Git cannot tell, since a source archive has no repository.
-const TOP_LEVEL: &str = "backup broker client clients core disk docs examples http net package \
-    scenarios sim src store tests ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md README.md SECURITY.md";
+const TOP_LEVEL: &str = "admin backup broker client clients core disk docs examples http net \
+    package scenarios sim src store tests ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md README.md \
+    SECURITY.md";
 
 /// Whether a file or folder is the project's, and not made by a tool or a user.
 fn is_ours(path: &Path) -> bool {
@@ -156,6 +157,7 @@ fn only_the_composition_knows_both_net_and_disk() {
         ("store", &["sordini-core"]),
         ("disk", &["sordini-log", "sordini-wire"]),
         ("client", &["sordini-core", "sordini-wire"]),
+        ("admin", &["sordini-client", "sordini-core", "sordini-wire"]),
         ("http", &["sordini-broker", "sordini-client", "sordini-core", "sordini-wire"]),
         (
             "broker",
@@ -181,6 +183,8 @@ fn only_the_composition_knows_both_net_and_disk() {
                 "sordini-marks",
                 "sordini-sim-disk",
                 "sordini-backup",
+                "sordini-admin",
+                "sordini-client",
             ],
         ),
         ("sim/disk", &["sordini-log", "sordini-wire"]),
@@ -233,7 +237,8 @@ fn the_library_page_shows_the_example_that_ci_runs() {
 #[test]
 fn every_file_begins_by_saying_what_it_is_for() {
     for folder in [
-        "core", "net", "disk", "sim", "client", "broker", "http", "backup", "store", "src", "tests",
+        "core", "net", "disk", "sim", "client", "broker", "http", "backup", "store", "src",
+        "tests", "admin",
     ] {
         for (path, text) in sources(folder) {
             let shown = path.display();

@@ -4,12 +4,12 @@
 //! only a moment.
 
 use crate::admin::describe_topic;
+use crate::host::{Instant, sleep};
 use crate::{Cluster, ErrorCode, Partition, RETRY_BACKOFF, Topic};
 use crate::{error_chain, error_code, is_disconnected, is_retriable};
 use anyhow::{Error, Result};
 use std::collections::{BTreeMap, BTreeSet};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The longest wait for an election, or for a dead node to leave the metadata.
 pub(crate) const ELECTION_WAIT: Duration = Duration::from_secs(15);

@@ -8,6 +8,7 @@ use super::connection::{
 use super::error::is_retriable;
 use super::request::Request;
 use super::{Address, AuthenticationFailed, Brokers, Connection, Security, check_code};
+use crate::host::{Instant, sleep};
 use crate::oauth::source::NoToken;
 use anyhow::{Context, Result, anyhow, ensure};
 use bootstrap::open_any;
@@ -19,8 +20,7 @@ use sordini_wire::message::metadata::{
 use sordini_wire::primitive::{Str, Uuid};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How long a new topic may have no leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);

@@ -4,6 +4,7 @@
 //! arrive in request order, so [`Connection::send`] and [`Connection::receive`] can pipeline
 //! requests.
 
+mod link;
 mod raw;
 mod renewal;
 
@@ -15,6 +16,7 @@ use super::{Address, Security};
 use crate::tls::CertificateProblem;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use bytes::Bytes;
+use link::{Link, NO_SOCKET};
 use sordini_wire::api::{Api, ApiKey};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
@@ -80,7 +82,7 @@ impl<F: Fn() -> io::Result<TcpStream> + Send + Sync> Connector for F {
 /// A connection to a broker.
 #[derive(Debug)]
 pub struct Connection {
-    link: Transport,
+    link: Link,
     address: Address,
     /// The broker's lowest and highest version of each API, by API key.
     versions: BTreeMap<i16, (i16, i16)>,
@@ -125,8 +127,7 @@ impl Connection {
     ) -> Result<Connection> {
         // Sockets reject a zero timeout.
         let wait = wait.max(Duration::from_millis(1));
-        let stream = address.connect(wait.min(CONNECT_TIMEOUT))?;
-        let link = security.link(stream, address)?;
+        let link = Link::open(address, security, wait.min(CONNECT_TIMEOUT))?;
         Connection::over(link, address, wait, RESPONSE_BYTES_MAX)
     }
 
@@ -137,18 +138,19 @@ impl Connection {
         let port = stream.peer_addr()?.port();
         stream.set_nodelay(true)?;
         let address = Address { host: "127.0.0.1".into(), port };
-        let mut connection = Connection::over(stream.into(), &address, wait, RESPONSE_BYTES_MAX)?;
+        let link = Link::Socket(stream.into());
+        let mut connection = Connection::over(link, &address, wait, RESPONSE_BYTES_MAX)?;
         broker.login().map_or(Ok(()), |login| login.authenticate(&mut connection))?;
         Ok(connection)
     }
 
     fn over(
-        link: Transport,
+        link: Link,
         address: &Address,
         wait: Duration,
         response_bytes_max: usize,
     ) -> Result<Connection> {
-        link.socket().set_write_timeout(Some(RESPONSE_TIMEOUT))?;
+        link.set_write_timeout(RESPONSE_TIMEOUT)?;
         let mut connection = Connection {
             link,
             address: address.clone(),
@@ -169,8 +171,8 @@ impl Connection {
             if is_untrusted(&error) {
                 return error.context(format!("the TLS handshake with {address} failed"));
             }
-            let kind =
-                if matches!(connection.link, Transport::Tls(_)) { "TLS" } else { "plaintext" };
+            let is_tls = matches!(connection.link, Link::Socket(Transport::Tls(_)));
+            let kind = if is_tls { "TLS" } else { "plaintext" };
             error.context(format!(
                 "{address} did not respond as a Kafka broker; is this its {kind} port?"
             ))
@@ -187,20 +189,18 @@ impl Connection {
     /// Sets how long to wait for each response.
     pub fn set_read_timeout(&mut self, wait: Duration) -> io::Result<()> {
         self.read_timeout = wait;
-        self.link.socket().set_read_timeout(Some(wait))
+        self.link.set_read_timeout(wait)
     }
 
     /// Whether the broker has neither closed the connection nor sent anything that is unread.
     pub fn is_quiet(&self) -> bool {
-        let socket = self.link.socket();
-        let peeked = socket.set_nonblocking(true).and_then(|()| socket.peek(&mut [0]));
-        let is_empty = peeked.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
-        socket.set_nonblocking(false).is_ok() && is_empty && self.renewal.early.is_empty()
+        self.link.is_quiet() && self.renewal.early.is_empty()
     }
 
     /// Returns the underlying socket.
     pub fn into_transport(self) -> Transport {
-        self.link
+        let Link::Socket(link) = self.link else { panic!("{NO_SOCKET}") };
+        link
     }
 
     /// The broker's address.
@@ -294,7 +294,7 @@ impl Connection {
             return Ok(true);
         }
         let seen = self.link.waits(wait);
-        self.link.socket().set_read_timeout(Some(self.read_timeout))?;
+        self.link.set_read_timeout(self.read_timeout)?;
         seen.map_err(|error| {
             lost(error, wait).context(format!("no response from {}", self.address))
         })
@@ -356,7 +356,8 @@ impl Connection {
 /// For waiting until a response arrives without blocking a thread.
 impl AsFd for Connection {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.link.as_fd()
+        let Link::Socket(link) = &self.link else { panic!("{NO_SOCKET}") };
+        link.as_fd()
     }
 }
 

@@ -5,13 +5,13 @@ use super::available::{GRACE, Wait, is_transient};
 use super::cluster::RETRY_BACKOFF;
 use super::connection::Disconnected;
 use super::{Cluster, Connection, check_code, error_chain, is_disconnected};
+use crate::host::{Instant, sleep};
 use anyhow::{Result, anyhow};
 use sordini_core::metadata::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
 use sordini_wire::message::find_coordinator::FindCoordinatorRequest;
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The first FindCoordinator version with batched keys (KIP-699).
 const SEVERAL_KEYS: i16 = 4;

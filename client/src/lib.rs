@@ -35,6 +35,7 @@ pub mod consumer;
 mod coordinator;
 mod error;
 pub mod group_offsets;
+pub mod host;
 mod listing;
 pub mod oauth;
 pub mod offsets;

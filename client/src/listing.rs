@@ -1,13 +1,14 @@
 //! Lists what all coordinators have, and checks that none of them was left out.
 
 use crate::available::ELECTION_WAIT;
+use crate::host::{Instant, sleep};
 use crate::{Cluster, Partial, RETRY_BACKOFF};
 use anyhow::Result;
 use sordini_core::api::list_groups::Coverage;
 use sordini_core::base::store_status::Tagged;
 use sordini_wire::table::UnknownTags;
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The brokers' confirmation that every coordinator has contributed to a list.
 #[derive(Clone, Debug)]
@@ -50,7 +51,7 @@ impl Cluster {
                 all.missing.push(why);
                 return Ok((all, None));
             }
-            std::thread::sleep(RETRY_BACKOFF);
+            sleep(RETRY_BACKOFF);
         }
     }
 }

@@ -5,7 +5,8 @@ use std::time::SystemTime;
 
 /// The current time in milliseconds since the Unix epoch.
 pub fn now_ms() -> i64 {
-    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as i64)
+    let real = || SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as i64);
+    crate::host::with(|host| host.now_ms()).unwrap_or_else(real)
 }
 
 /// Parses what [`parse_ms`] does, `now`, or a time before now such as `-90s` or `-1h30m`. The

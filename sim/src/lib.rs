@@ -43,6 +43,7 @@ pub mod link;
 pub mod load;
 pub mod marks;
 mod mirroring;
+mod process;
 pub mod progress;
 pub mod requests;
 pub mod routing;

@@ -22,6 +22,7 @@ pub use sordini_core::base::balance::{
 
 use super::ConfigResource;
 use super::commands::{self, Command, CommandReply};
+use crate::host::sleep;
 use crate::{BrokerError, Cluster, ErrorCode, RETRY_BACKOFF, error_code};
 use anyhow::{Result, bail, ensure};
 use sordini_core::base::balance::{BalanceReply, BalanceRequest};
@@ -108,7 +109,7 @@ pub fn explain(
             Ok(BalanceReply::Plan(plan)) => return Ok(plan),
             Ok(BalanceReply::Working { job, done, total }) => {
                 progress(done, total)?;
-                std::thread::sleep(RETRY_BACKOFF);
+                sleep(RETRY_BACKOFF);
                 request = BalanceRequest::Poll { job };
             }
             Ok(other) => bail!("expected the balancer's plan, got {other:?}"),

@@ -20,6 +20,13 @@ pub(super) fn open_any<'a>(
     if let [only] = brokers[..] {
         return Connection::open(only, security, wait);
     }
+    if crate::host::is_installed() {
+        let open =
+            |address: &Address| Connection::open(address, security, wait / brokers.len() as u32);
+        return brokers[1..]
+            .iter()
+            .fold(open(brokers[0]), |last, next| last.or_else(|_| open(next)));
+    }
     let (started, (sender, results)) = (Instant::now(), channel());
     let (mut sender, mut waiting) = (Some(sender), brokers.iter().enumerate());
     let mut errors: Vec<((bool, usize), Error)> = Vec::new();

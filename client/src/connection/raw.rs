@@ -1,5 +1,6 @@
 //! A connection for requests that are already encoded, as a mirror sends them.
 
+use super::link::Link;
 use super::{CLIENT_ID, CONNECT_TIMEOUT, Connection, lost, read_body, read_length, write_parts};
 use crate::transport::Transport;
 use crate::{Address, Security};
@@ -29,7 +30,7 @@ impl RawConnection {
     /// Connects, negotiates versions and authenticates. No step waits longer than `wait` for a byte.
     pub fn open(address: &Address, security: &Security, wait: Duration) -> Result<RawConnection> {
         let wait = wait.max(Duration::from_millis(1));
-        let link = security.link(address.connect(wait.min(CONNECT_TIMEOUT))?, address)?;
+        let link = Link::open(address, security, wait.min(CONNECT_TIMEOUT))?;
         let mut inner = Connection::over(link, address, wait, HANDSHAKE_BYTES_MAX)?;
         inner.set_read_timeout(wait)?;
         security.authenticate(&mut inner)?;
@@ -73,7 +74,7 @@ impl RawConnection {
         writer.shared(body);
         let parts = writer.try_finish()?;
         inner.set_read_timeout(wait)?;
-        inner.link.socket().set_write_timeout(Some(wait))?;
+        inner.link.set_write_timeout(wait)?;
         let sent = write_parts(&mut inner.link, &parts).and_then(|()| inner.link.flush());
         let received = sent.and_then(|()| receive(&mut inner.link, bytes_max));
         let (frame, is_clean) = received.map_err(|error| {
@@ -94,12 +95,13 @@ impl RawConnection {
 }
 
 /// A frame, and whether nothing behind it was consumed.
-fn receive(link: &mut Transport, bytes_max: usize) -> io::Result<(Bytes, bool)> {
+fn receive(link: &mut Link, bytes_max: usize) -> io::Result<(Bytes, bool)> {
     let length = read_length(link, bytes_max)?;
     match link {
         // A socket fills memory that is not zeroed first.
-        Transport::Plain(socket) => Ok((read_body(socket, length, length)?, true)),
-        Transport::Tls(link) => {
+        Link::Socket(Transport::Plain(socket)) => Ok((read_body(socket, length, length)?, true)),
+        Link::Hosted(_) => Ok((read_body(link, length, length)?, true)),
+        Link::Socket(Transport::Tls(link)) => {
             let buffer = length.min(READ_AHEAD_BYTES);
             let mut socket = ReadAhead(BufReader::with_capacity(buffer, &link.sock));
             let mut stream = rustls::Stream::new(&mut link.conn, &mut socket);

@@ -10,6 +10,7 @@ pub use member::{GroupMember, MemberState};
 
 use crate::admin::describe_topic;
 use crate::available::GRACE;
+use crate::host::{Instant, sleep};
 use crate::offsets::{self, Start};
 use crate::{Cluster, Connection, TopicPartition, check_code, error_code};
 use crate::{is_disconnected, is_retriable};
@@ -20,8 +21,7 @@ use sordini_wire::message::fetch::{FetchPartition, FetchRequest, FetchResponse, 
 use sordini_wire::primitive::{Str, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Deref};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How long [`Consumer::poll`] retries a partition whose leader returns retriable errors.
 const PARTITION_RETRY_MAX: Duration = Duration::from_secs(10);

@@ -11,6 +11,7 @@ use super::{Acks, Record};
 use crate::admin::describe_topic;
 use crate::admin::mirror::is_read_only_copy;
 use crate::connection::RequestHandle;
+use crate::host::{Instant, sleep};
 use crate::time::now_ms;
 use crate::{BrokerError, Cluster, RETRY_BACKOFF, Topic};
 use crate::{error_code, is_disconnected, is_retriable};
@@ -23,7 +24,7 @@ use sordini_wire::message::produce::{
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How long a leader may wait for its replicas, and how much longer its response may take.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
@@ -97,7 +98,7 @@ impl Courier {
             if queues.is_empty() || started.elapsed() >= timeout {
                 break;
             }
-            std::thread::sleep(RETRY_BACKOFF);
+            sleep(RETRY_BACKOFF);
             if let Err(error) = delivery.refresh() {
                 let error = Arc::new(error);
                 queues.values_mut().for_each(|queue| queue.error = Some(error.clone()));

@@ -15,6 +15,7 @@ use crate::admin::describe_topic;
 use crate::admin::mirror::is_read_only_copy;
 use crate::available::is_transient;
 use crate::connection::RequestHandle;
+use crate::host::{Instant, sleep};
 use crate::{BrokerError, Cluster, RETRY_BACKOFF, Topic, check_code, error_code, is_disconnected};
 use anyhow::{Result, anyhow, bail};
 use sordini_wire::error::ErrorCode;
@@ -23,8 +24,7 @@ use sordini_wire::message::produce::{PartitionProduceResponse, ProduceRequest};
 use std::borrow::BorrowMut;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::str::FromStr;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Brokers deduplicate only the last five batches of an idempotent producer.
 const IN_FLIGHT_MAX: usize = 5;

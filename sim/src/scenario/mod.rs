@@ -196,9 +196,7 @@ impl Scenario {
                 broker.rack = Some(rack(number));
             }
         }
-        if self.mirror.is_some() {
-            broker.endpoints[0].port = Mirroring::FIRST_PORT + node as u16;
-        }
+        broker.endpoints[0].port = Mirroring::FIRST_PORT + node as u16;
         broker.disk_bytes = self.disk_bytes_of(node).or(broker.disk_bytes);
         (broker, limits)
     }

@@ -19,6 +19,7 @@
 //! | `owed` | answers that come too late |
 //! | `advances` | in a calm world, whoever waits must advance within a bound |
 //! | `fork` | checks that change the world run on a copy |
+//! | `command` | the program's real commands, on the world's clock and network |
 //! | `incident` | faults that stay, and the operator's remedies |
 //! | `availability` | a healed majority must serve while all other faults stay |
 //! | `backup` | backup, restore and import on a fork, and a broker on their result |
@@ -64,6 +65,7 @@ mod causes;
 mod census;
 mod change_audit;
 pub mod client;
+pub(crate) mod command;
 mod costs;
 mod cut_audit;
 mod death;
@@ -247,6 +249,7 @@ pub struct World {
     net: Chance,
     audit: audit::Inbox,
     guests: guests::Guests,
+    sockets: command::Sockets,
     /// Network operations of a turn; kept for its memory.
     net_ops: Vec<NetOp>,
 }
@@ -323,6 +326,7 @@ impl World {
             net: Chance::of(seed, Entity::World, Purpose::Net),
             audit: audit::Inbox::default(),
             guests: guests::Guests::default(),
+            sockets: command::Sockets::new(),
             net_ops: Vec::new(),
             scenario,
         };

@@ -53,10 +53,10 @@ impl World {
         for _ in 0..RUNS_MAX {
             // The nodes have yet to notice the loss.
             self.pause(200 * MS)?;
-            reply = self.command(StoreCommand::PlanMove)?;
+            reply = self.store_command(StoreCommand::PlanMove)?;
             if let Ok(StoreReply::Move { job, missing, .. }) = &reply {
                 let (job, local_starts) = (*job, self.accept_losses(missing)?);
-                reply = self.command(StoreCommand::Execute { job, local_starts })?;
+                reply = self.store_command(StoreCommand::Execute { job, local_starts })?;
             }
             let has_claim = self.store.intact(&Owner::key(self.store.owner)).is_some();
             match &reply {
@@ -124,7 +124,8 @@ impl World {
                 }
                 let Some((topic, place, offset)) = self.last_offset_of(&key)? else { break };
                 let (partition, key) = (place.1, Some(key.clone()));
-                let reply = self.command(StoreCommand::Skip { topic, partition, offset, key })?;
+                let reply =
+                    self.store_command(StoreCommand::Skip { topic, partition, offset, key })?;
                 match reply {
                     Ok(StoreReply::Chunk { .. }) => break,
                     _ if run < RUNS_MAX => self.pause(100 * MS)?,
@@ -153,9 +154,10 @@ impl World {
         self.store.is_cleaned = true;
         for _ in 0..RUNS_MAX {
             let mut is_all = false;
-            reply = self.command(StoreCommand::PlanClean)?;
+            reply = self.store_command(StoreCommand::PlanClean)?;
             if let Ok(StoreReply::Clean { job, more, .. }) = reply {
-                reply = self.command(StoreCommand::Execute { job, local_starts: Vec::new() })?;
+                reply =
+                    self.store_command(StoreCommand::Execute { job, local_starts: Vec::new() })?;
                 is_all = more == 0;
             }
             match &reply {
@@ -192,7 +194,7 @@ impl World {
     }
 
     /// Sends a command to the controller, and follows its job until it has a plan or has ended.
-    fn command(&mut self, mut command: StoreCommand) -> Result<Reply, Failure> {
+    fn store_command(&mut self, mut command: StoreCommand) -> Result<Reply, Failure> {
         let end = self.now + PATIENCE;
         loop {
             let node = self.server_of(&Destination::Any)?.unwrap_or(0);

@@ -1,0 +1,132 @@
+//! `sordini cluster check`: whether a cluster is healthy, or whether a node can be stopped.
+
+mod marks;
+mod racks;
+mod rules;
+
+use super::status::NAMED_MAX;
+use super::status::survey::{self, Configs};
+use super::visibility;
+use crate::connect::BrokerArg;
+use crate::output::{count, json_text, print, visible};
+use crate::store;
+use crate::store::issues::{Issue, Issues, judge};
+use anyhow::{Result, ensure};
+use clap::Args;
+use racks::Target;
+use serde_json::json;
+use sordini_client::host::{Instant, sleep};
+use std::time::Duration;
+
+/// For the help text.
+pub const EXAMPLES: &str = "\
+Examples:
+  sordini cluster check                          name what is down, slow, under-replicated or lost
+  sordini cluster check --wait 300               wait until a restarted node has caught up
+  sordini cluster check --can-stop 2 --wait 300  wait until node 2 can be stopped safely
+  sordini cluster check --can-stop rack:a        whether all nodes of rack a can be stopped";
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// `sordini cluster check`
+#[derive(Args, Debug)]
+pub struct CheckArgs {
+    /// Check instead that the metadata quorum and every partition stay writable without this node,
+    /// or without all nodes of a rack
+    #[arg(long, value_name = "NODE|rack:NAME")]
+    can_stop: Option<Target>,
+    /// With --can-stop, accept the outage of partitions that need all their replicas: those with
+    /// one or two, or with min.insync.replicas equal to their replication factor
+    #[arg(long, requires = "can_stop")]
+    allow_unavoidable: bool,
+    /// Repeat the check until it passes, for up to this long
+    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
+    wait: u32,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    broker: BrokerArg,
+}
+
+/// Runs the command. It fails if the check does.
+pub fn run(args: &CheckArgs) -> Result<()> {
+    let Issues { problems, warnings } = wait(args)?;
+    let (passed, failed) = match &args.can_stop {
+        Some(what) => (format!("{what} can be stopped"), format!("{what} cannot be stopped")),
+        None => ("the cluster is healthy".into(), "the cluster is not healthy".into()),
+    };
+    if !args.json {
+        eprint!("{}", text("sordini: warning: ", &warnings));
+    }
+    let printed = print(&match (args.json, problems.is_empty()) {
+        (true, ok) => json_text(json!({ "ok": ok, "problems": problems, "warnings": warnings })),
+        (false, true) => format!("{passed}\n"),
+        (false, false) => text("", &problems),
+    });
+    // A failed write must not hide the verdict.
+    ensure!(problems.is_empty(), "{failed}: {}", count(problems.len() as u64, "problem"));
+    Ok(printed?)
+}
+
+/// The result of the first check that has no problems, or of the last one.
+fn wait(args: &CheckArgs) -> Result<Issues> {
+    let (until, mut is_announced) = (Instant::now() + Duration::from_secs(args.wait.into()), false);
+    loop {
+        let found = check(args);
+        let is_over = Instant::now() + POLL_INTERVAL >= until;
+        let why = match &found {
+            Ok(found) if !is_over && !found.problems.is_empty() => {
+                found.problems[0].message.clone()
+            }
+            Err(error) if !is_over && sordini_client::is_disconnected(error) => error.to_string(),
+            _ => return found,
+        };
+        if !std::mem::replace(&mut is_announced, true) {
+            eprintln!("sordini: {}; waiting for up to {} s (--wait)", visible(&why), args.wait);
+        }
+        sleep(POLL_INTERVAL);
+    }
+}
+
+fn check(args: &CheckArgs) -> Result<Issues> {
+    let (survey, is_current) = match args.can_stop {
+        Some(_) => survey::take_current(&args.broker, Configs::Read)?,
+        None => (survey::take(&args.broker, Configs::Read)?, false),
+    };
+    let is_in_doubt = survey.controller.is_some() && !survey.counts_hidden_topics;
+    let doubt = is_in_doubt.then(|| Issue::new("hidden_topics", visibility::UNKNOWN.into()));
+    if let Some(target) = &args.can_stop {
+        let problems = rules::stop(&survey, &target.nodes(&survey)?, args.allow_unavoidable);
+        let mut warnings = Vec::from_iter(doubt);
+        if !is_current && problems.is_empty() {
+            let message = format!("the controller has not confirmed the view of {}", survey.source);
+            warnings.push(Issue::new("unconfirmed", message));
+        }
+        return Ok(Issues { problems, warnings });
+    }
+    let mut issues = match survey.controller {
+        Some(_) => {
+            let mut cluster = args.broker.connect()?;
+            let mut issues = cluster.with_retries(args.broker.timeout(), marks::survey)?;
+            let stored = judge(&cluster.with_retries(args.broker.timeout(), store::survey::take)?);
+            issues.problems.extend(stored.problems);
+            issues.warnings.extend(stored.warnings);
+            issues
+        }
+        None => Issues::default(),
+    };
+    issues.problems.splice(..0, rules::health(&survey));
+    issues.warnings.extend(rules::single_replicas(&survey));
+    issues.warnings.extend(racks::majorities(&survey));
+    issues.warnings.extend(doubt);
+    Ok(issues)
+}
+
+fn text(prefix: &str, issues: &[Issue]) -> String {
+    let mut rows = rules::fold(issues);
+    if let more @ 1.. = rows.len().saturating_sub(NAMED_MAX) {
+        rows.splice(NAMED_MAX.., [format!("and {more} more; --json lists all")]);
+    }
+    rows.iter().map(|row| format!("{prefix}{}\n", visible(row))).collect()
+}

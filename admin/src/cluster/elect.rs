@@ -1,0 +1,102 @@
+//! `sordini cluster elect`: preferred leader elections.
+
+use crate::cluster::visibility::Visibility;
+use crate::connect::BrokerArg;
+use crate::output::{complete, count, listing, story};
+use crate::topic::{Selection, selection, selects};
+use anyhow::Result;
+use clap::Args;
+use serde_json::json;
+use sordini_client::admin::{describe_topic, describe_topics};
+use sordini_client::{ErrorCode, Partition, check_code};
+use sordini_wire::message::elect_leaders::{ElectLeadersRequest, TopicPartitions};
+use std::collections::BTreeMap;
+
+pub const EXAMPLES: &str = "\
+Examples:
+  sordini cluster elect --dry-run                 the partitions that another replica leads
+  sordini cluster elect --topic orders:0
+
+The preferred leader is the first replica. It must be in sync, so no record is lost. For unclean
+elections, see `sordini cluster recover`.";
+
+/// `sordini cluster elect`
+#[derive(Args, Debug)]
+pub struct ElectArgs {
+    /// Topic, optionally with partitions as in orders:0,3; may be repeated [default: all]
+    #[arg(long = "topic", value_name = "TOPIC[:PARTITIONS]", value_parser = selection)]
+    topics: Vec<Selection>,
+    /// Only show the partitions
+    #[arg(long)]
+    dry_run: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    broker: BrokerArg,
+}
+
+/// Runs the command.
+pub fn run(args: &ElectArgs) -> Result<()> {
+    let (cluster, wait) = (&mut args.broker.connect()?, args.broker.timeout());
+    for (name, some) in &args.topics {
+        describe_topic(cluster, name, false)?.select_partitions(some)?;
+    }
+    let (mut rows, mut topics, mut missing) = (BTreeMap::new(), Vec::new(), Vec::new());
+    for topic in describe_topics(cluster)? {
+        let (mut partitions, mut behind) = (Vec::new(), Vec::new());
+        for Partition { index, leader, replicas, in_sync, .. } in &topic.partitions {
+            let Some(preferred) = replicas.first().filter(|first| *first != leader) else {
+                continue;
+            };
+            if args.topics.is_empty() || selects(&args.topics, &topic.name, *index) {
+                let is_ready = *leader >= 0 && in_sync.contains(preferred);
+                let list = if is_ready { &mut partitions } else { &mut behind };
+                list.push(*index);
+                let row = json!({ "topic": &*topic.name, "partition": index, "leader": leader,
+                                  "preferred": preferred,
+                                  "result": if is_ready { "possible" } else { "unavailable" } });
+                rows.insert((topic.name.clone(), *index), row);
+            }
+        }
+        if !behind.is_empty() && !args.dry_run {
+            let which = topic.name_partitions(&behind);
+            missing.push(format!("the preferred leader is not in sync for {which}"));
+        }
+        if !partitions.is_empty() {
+            topics.push(TopicPartitions { topic: topic.name, partitions, ..Default::default() });
+        }
+    }
+    let mut elected = 0;
+    if !args.dry_run && !topics.is_empty() {
+        let request = ElectLeadersRequest { topic_partitions: Some(topics), ..Default::default() };
+        let response = cluster.with_retries(wait, |cluster| {
+            let response = cluster.call_controller(&request)?;
+            check_code(response.error_code, None, || "elect leaders".into()).map(|()| response)
+        })?;
+        for topic in response.replica_election_results {
+            for one in topic.partition_result {
+                let Some(row) = rows.get_mut(&(topic.topic.clone(), one.partition_id)) else {
+                    continue;
+                };
+                let what = || format!("elect a leader for {}-{}", topic.topic, one.partition_id);
+                match check_code(one.error_code, one.error_message.as_deref(), what) {
+                    Err(error) if one.error_code != ErrorCode::ELECTION_NOT_NEEDED.0 => {
+                        missing.push(story(&error));
+                        row["result"] = json!("failed");
+                    }
+                    _ => (row["result"], elected) = (json!("elected"), elected + 1),
+                }
+            }
+        }
+    }
+    let columns = ["topic", "partition", "leader", "preferred", "result"];
+    listing(args.json, &columns, &Vec::from_iter(rows.into_values()))?;
+    if !args.dry_run {
+        eprintln!("elected {}", count(elected, "preferred leader"));
+    }
+    if args.topics.is_empty() {
+        Visibility::of(cluster).warn();
+    }
+    complete(missing)
+}

@@ -1,0 +1,176 @@
+//! `sordini store move`: claims the store that the nodes now have.
+
+use super::job::{POLL_INTERVAL, Session};
+use super::survey;
+use crate::confirm::Confirm;
+use crate::connect::BrokerArg;
+use crate::output::{count, table};
+use anyhow::{Result, bail, ensure};
+use clap::Args;
+use serde_json::{Value, json};
+use sordini_client::host::{Instant, sleep};
+use sordini_client::offsets::{self, EARLIEST_LOCAL};
+use sordini_client::time::rfc3339;
+use sordini_client::{Cluster, check_code};
+use sordini_core::base::store_status::{ChunkRange, StoreCommand, StoreReply, StoreState};
+use sordini_wire::primitive::Str;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How many ranges the text names; JSON has all.
+const ROWS_MAX: usize = 40;
+
+/// For the help text.
+pub const EXAMPLES: &str = "\
+Examples:
+  sordini store move --dry-run                  show what the new store lacks
+  sordini store move                            fail if records would be lost
+  sordini store move --accept-data-loss --yes   give up the records that no disk has
+
+First restart all running nodes with the new remote.log.storage.url. Records that a leader's disk
+still has are uploaded again. Nothing is deleted in either store. A complete copy of the store,
+with owner/, needs no command.";
+
+/// `sordini store move`
+#[derive(Args, Debug)]
+pub struct MoveArgs {
+    /// Give up the records that are neither in this store nor on their leader's disk
+    #[arg(long)]
+    accept_data_loss: bool,
+    #[command(flatten)]
+    confirm: Confirm,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    broker: BrokerArg,
+}
+
+/// The first offset on each leader's disk.
+pub(super) type Starts = BTreeMap<(String, i32), u64>;
+
+/// Chunks that the store lacks.
+struct Missing {
+    range: ChunkRange,
+    /// The records from here on are uploaded again.
+    resume: u64,
+    has_leader: bool,
+}
+
+/// Runs the command.
+pub fn run(args: &MoveArgs) -> Result<()> {
+    let mut session = Session::open(&args.broker, "move to this store", args.json)?;
+    let reply = session.run(StoreCommand::PlanMove)?;
+    let StoreReply::Move { job, chunks, missing, keeps_points, warning } = reply else {
+        session.say("the cluster already owns the store in the controller's configuration\n")?;
+        return session.finish(json!({ "needed": false }), Ok(false), "");
+    };
+    let starts = session.cluster.with_retries(session.timeout, |c| local_starts(c, &missing))?;
+    let missing: Vec<Missing> = missing.into_iter().map(|range| place(range, &starts)).collect();
+    let lost: u64 = missing.iter().map(|one| one.resume - one.range.from).sum();
+    session.say(&preview(chunks, &missing, keeps_points))?;
+    if !warning.is_empty() {
+        eprintln!("sordini: warning: {warning}");
+    }
+    let plan = json!({
+        "needed": true, "chunks": chunks, "lost_offsets": lost, "warning": warning,
+        "keeps_recovery_points": keeps_points,
+        "missing": missing.iter().map(as_json).collect::<Vec<_>>(),
+    });
+    let mut execute = || -> Result<bool> {
+        let lost_text = count(lost, "offset");
+        ensure!(
+            lost == 0 || args.accept_data_loss,
+            "the records at {lost_text} would be lost, so nothing was changed. Copy their objects \
+             into this store, or give them up with --accept-data-loss"
+        );
+        let action = if lost == 0 { String::new() } else { format!(" and give up {lost_text}") };
+        if !args.confirm.to(&format!("claim this store{action}"))? {
+            return Ok(false);
+        }
+        let local_starts = starts.iter().map(|((t, p), start)| (t.clone(), *p, *start)).collect();
+        session.run(StoreCommand::Execute { job, local_starts })?;
+        await_uploads(&mut session).map(|()| true)
+    };
+    let outcome = execute();
+    session.finish(plan, outcome, "the cluster now owns this store")
+}
+
+/// A node that does not own its store deletes no segment, so these do not advance meanwhile.
+pub(super) fn local_starts(cluster: &mut Cluster, missing: &[ChunkRange]) -> Result<Starts> {
+    let places: BTreeSet<(&str, i32)> = missing.iter().map(|r| (&*r.topic, r.partition)).collect();
+    let names: BTreeSet<Str> = places.iter().map(|(topic, _)| Str::from(*topic)).collect();
+    let (mut wanted, mut starts) = (Vec::new(), Starts::new());
+    for topic in cluster.metadata(Some(names.into_iter().collect()), false)?.topics {
+        let name = topic.name.unwrap_or_default();
+        check_code(topic.error_code, None, || format!("describe topic {name}"))?;
+        for partition in topic.partitions.iter().filter(|partition| partition.leader_id >= 0) {
+            if places.contains(&(&*name, partition.partition_index)) {
+                wanted.push((partition.leader_id, name.clone(), partition.partition_index));
+            }
+        }
+    }
+    for ((topic, index), found) in offsets::list_all(cluster, wanted, EARLIEST_LOCAL)? {
+        check_code(found.error_code, None, || format!("find the local start of {topic}-{index}"))?;
+        let start = u64::try_from(found.offset).ok();
+        starts.extend(start.map(|start| ((topic.to_string(), index), start)));
+    }
+    Ok(starts)
+}
+
+fn place(range: ChunkRange, starts: &Starts) -> Missing {
+    let start = starts.get(&(range.topic.clone(), range.partition)).copied();
+    let resume = start.unwrap_or(range.to).clamp(range.from, range.to);
+    Missing { range, resume, has_leader: start.is_some() }
+}
+
+fn as_json(Missing { range, resume, has_leader }: &Missing) -> Value {
+    json!({ "topic": range.topic, "partition": range.partition, "start_offset": range.from,
+            "end_offset": range.to, "uploaded_again_from": resume, "has_leader": has_leader,
+            "bytes": range.bytes, "max_timestamp": range.max_timestamp })
+}
+
+fn preview(chunks: u64, missing: &[Missing], keeps_points: bool) -> String {
+    let span = |from: u64, to: u64| match from < to {
+        true => format!("{from} to {}", to - 1),
+        false => "-".to_owned(),
+    };
+    let row = |Missing { range, resume, has_leader }: &Missing| {
+        vec![
+            format!("{}-{}", range.topic, range.partition),
+            crate::output::size(range.bytes),
+            if range.max_timestamp < 0 { "-".into() } else { rfc3339(range.max_timestamp) },
+            span(range.from, *resume),
+            if *has_leader { span(*resume, range.to) } else { "unknown: no leader".into() },
+        ]
+    };
+    let mut worst: Vec<&Missing> = missing.iter().collect();
+    worst.sort_by_key(|one| one.resume == one.range.from);
+    let rows: Vec<Vec<String>> = worst.into_iter().take(ROWS_MAX).map(row).collect();
+    let headings = ["partition", "missing", "newest record", "offsets lost", "uploaded again"];
+    let mut text = match (chunks, missing.len()) {
+        (0, _) => "the cluster has no tiered records\n".to_owned(),
+        (_, 0) => format!("this store has the cluster's {}\n", count(chunks, "chunk")),
+        _ => table(&headings, &rows),
+    };
+    if missing.len() > ROWS_MAX {
+        text += &format!("and {} more; --json lists all\n", missing.len() - ROWS_MAX);
+    }
+    if !keeps_points {
+        text += "recovery points begin anew\n";
+    }
+    text
+}
+
+/// Waits until the controller may upload, which takes a majority.
+fn await_uploads(session: &mut Session) -> Result<()> {
+    let until = Instant::now() + session.timeout;
+    loop {
+        let survey = session.cluster.with_retries(session.timeout, survey::take)?;
+        if survey.controller().is_some_and(|status| status.state == StoreState::Ready) {
+            return Ok(());
+        } else if Instant::now() > until {
+            bail!("the store is claimed, but uploads have not begun; see `sordini store status`");
+        }
+        sleep(POLL_INTERVAL);
+    }
+}

@@ -1,0 +1,112 @@
+//! `sordini store skip`: turns a lost chunk into a gap.
+
+use super::job::Session;
+use super::moving::local_starts;
+use super::survey;
+use crate::confirm::Confirm;
+use crate::connect::BrokerArg;
+use crate::output::{count, size, visible};
+use anyhow::{Result, bail, ensure};
+use clap::Args;
+use serde_json::json;
+use sordini_client::time::rfc3339;
+use sordini_core::base::store_status::{FindingKind, StoreCommand, StoreReply};
+
+/// For the help text.
+pub const EXAMPLES: &str = "\
+Examples:
+  sordini store skip events --partition 3 --offset 52000 --dry-run
+  sordini store skip events --partition 3 --offset 52000 --yes
+
+`sordini store status` lists the lost chunks. Consumers pass over the skipped offsets as over
+compacted ones, and may see only part of a transaction. Records that older chunks still have are
+kept.";
+
+/// `sordini store skip`
+#[derive(Args, Debug)]
+pub struct SkipArgs {
+    /// Topic name
+    topic: String,
+    /// Partition
+    #[arg(long, short, default_value_t = 0)]
+    partition: i32,
+    /// Any offset of the chunk
+    #[arg(long)]
+    offset: u64,
+    /// Skip and delete the chunk although it is not known to be lost, or its leader has the records
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    confirm: Confirm,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    broker: BrokerArg,
+}
+
+/// Runs the command.
+pub fn run(args: &SkipArgs) -> Result<()> {
+    let mut session = Session::open(&args.broker, "skip the chunk", args.json)?;
+    let (topic, partition, offset) = (&args.topic, args.partition, args.offset);
+    let command = |key| StoreCommand::Skip { topic: topic.clone(), partition, offset, key };
+    let reply = session.run(command(None))?;
+    let StoreReply::Chunk { key, range } = reply else {
+        bail!("expected a chunk from the controller, got {reply:?}");
+    };
+    let loss = find_loss(&mut session, &key)?;
+    let is_lost = loss.is_some();
+    let ranges = std::slice::from_ref(&range);
+    let starts = session.cluster.with_retries(session.timeout, |c| local_starts(c, ranges))?;
+    let is_local = starts.values().any(|start| *start <= range.from);
+    let what =
+        format!("offsets {} to {} of {}-{partition}", range.from, range.to - 1, visible(topic));
+    let time =
+        (range.max_timestamp >= 0).then(|| format!(", up to {}", rfc3339(range.max_timestamp)));
+    session.say(&format!(
+        "{key} has {what}: {}{}\n",
+        size(range.bytes),
+        time.unwrap_or_default()
+    ))?;
+    if let Some(detail) = &loss {
+        session.say(&format!("{}\n", visible(detail)))?;
+    }
+    // The reply has no field for them.
+    let has_remnants = loss.is_some_and(|detail| detail.contains("which a skip keeps"));
+    let except = if has_remnants { ", except those that older chunks have" } else { "" };
+    let plan = json!({ "key": key, "topic": topic, "partition": partition, "lost": is_lost,
+                       "start_offset": range.from, "end_offset": range.to, "bytes": range.bytes,
+                       "max_timestamp": range.max_timestamp });
+    let mut execute = || -> Result<bool> {
+        ensure!(
+            !is_local || args.force,
+            "the leader still has these records, and uploads them again if their chunk is lost, so \
+             nothing was changed. If it does not, its log says why"
+        );
+        ensure!(
+            is_lost || args.force,
+            "the controller has not found this chunk missing or corrupt, so nothing was changed. \
+             Check `sordini store status`, or add --force"
+        );
+        let offsets = count(range.to - range.from, "offset");
+        if !args.confirm.to(&format!("give up the records at {offsets} for good{except}"))? {
+            return Ok(false);
+        }
+        ensure!(
+            args.force || find_loss(&mut session, &key)?.is_some(),
+            "the chunk is no longer reported as lost, so nothing was changed. Check `sordini store \
+             status`"
+        );
+        session.run(command(Some(key.clone()))).map(|_| true)
+    };
+    let outcome = execute();
+    session.finish(plan, outcome, &format!("skipped {what}{except}"))
+}
+
+/// What the controller reports about a lost chunk.
+fn find_loss(session: &mut Session, key: &str) -> Result<Option<String>> {
+    let survey = session.cluster.with_retries(session.timeout, survey::take)?;
+    let mut findings = survey.statuses.into_iter().flat_map(|status| status.findings);
+    let loss = findings.find(|one| one.kind == FindingKind::LostChunk && one.detail.contains(key));
+    Ok(loss.map(|loss| loss.detail))
+}

@@ -1,0 +1,80 @@
+//! Asks every node for its view of the object store.
+
+use crate::output::story;
+use anyhow::{Result, bail};
+use sordini_client::admin::commands::{self, Command, CommandReply};
+use sordini_client::host::in_parallel;
+use sordini_client::{Address, Cluster, Connection, Security, check_code};
+use sordini_core::base::store_status::{FindingKind, StoreStatus};
+use sordini_wire::message::describe_cluster::DescribeClusterRequest;
+use sordini_wire::primitive::Str;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// How long a node may take for each step of connecting, and for its response.
+const NODE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The views of all nodes.
+#[derive(Debug, Default)]
+pub struct StoreSurvey {
+    /// Of the nodes that have responded.
+    pub statuses: Vec<StoreStatus>,
+    /// The nodes that are down.
+    pub down: Vec<i32>,
+    /// The others, with the reason.
+    pub silent: Vec<(i32, String)>,
+    /// The replicas of the partitions that have corrupt records.
+    pub replicas: BTreeMap<(String, i32), Vec<i32>>,
+}
+
+impl StoreSurvey {
+    /// The controller's view.
+    pub fn controller(&self) -> Option<&StoreStatus> {
+        self.statuses.iter().find(|status| status.is_controller)
+    }
+}
+
+/// Asks the nodes, all at once.
+pub fn take(cluster: &mut Cluster) -> Result<StoreSurvey> {
+    let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
+    let described = cluster.call(&request)?;
+    check_code(described.error_code, described.error_message.as_deref(), operation)?;
+    let (mut nodes, security) = (cluster.nodes()?.clone(), cluster.security().clone());
+    let down = described.brokers.iter().filter(|broker| broker.is_fenced);
+    let mut survey =
+        StoreSurvey { down: down.map(|b| b.broker_id).collect(), ..Default::default() };
+    nodes.retain(|node, _| !survey.down.contains(node));
+    let nodes = Vec::from_iter(nodes);
+    for (node, status) in in_parallel(&nodes, |(node, at)| (*node, ask(*node, at, &security))) {
+        match status {
+            Ok(status) => survey.statuses.push(status),
+            Err(error) => survey.silent.push((node, story(&error))),
+        }
+    }
+    let findings = survey.statuses.iter().flat_map(|status| &status.findings);
+    let corrupt = findings.filter(|finding| finding.kind == FindingKind::CorruptRecords);
+    let topics: BTreeSet<Str> = corrupt.map(|finding| Str::from(&*finding.topic)).collect();
+    if !topics.is_empty() {
+        for topic in cluster.metadata(Some(topics.into_iter().collect()), false)?.topics {
+            let name = topic.name.unwrap_or_default();
+            let all = topic.partitions.into_iter();
+            let all = all.map(|p| ((name.to_string(), p.partition_index), p.replica_nodes));
+            survey.replicas.extend(all);
+        }
+    }
+    Ok(survey)
+}
+
+fn ask(node: i32, address: &Address, security: &Security) -> Result<StoreStatus> {
+    let mut connection = Connection::open(address, security, NODE_TIMEOUT)?;
+    connection.set_read_timeout(NODE_TIMEOUT)?;
+    match commands::call(&mut connection, Command::DescribeStore, &operation())? {
+        // An earlier release passes the request on to the controller.
+        Some(CommandReply::DescribeStore(status)) if status.node == node => Ok(status),
+        _ => bail!("its release does not report on the store"),
+    }
+}
+
+fn operation() -> String {
+    "describe the object store".to_owned()
+}
