@@ -70,6 +70,11 @@ impl MemoryBudget {
         self.variable_bytes() / 8
     }
 
+    /// Decrypted records of requests that wait for their turn.
+    pub fn tls_bytes(self) -> u64 {
+        self.0 / 16
+    }
+
     /// Batches that wait for validation.
     pub fn validation_bytes(self) -> u64 {
         self.0 / 8

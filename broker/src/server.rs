@@ -140,6 +140,7 @@ impl Bound {
             network_threads: network_threads::count(&config),
             worker_threads: crate::cores::count(&config) / 2,
             file_bytes_max: memory.file_bytes(),
+            tls_bytes_max: memory.tls_bytes(),
             peers: config.addresses.clone(),
             peer_hosts: certificates.peer_hosts(),
             peer_tls: certificates.peers(),

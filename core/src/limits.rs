@@ -70,7 +70,7 @@ pub struct Limits {
     /// wait.
     pub replication_bytes_max: u64,
     /// Bytes of large Produce requests that are being received or wait for room. Beyond it,
-    /// connections take turns.
+    /// connections take turns. The bounds for slow senders and other requests follow from it.
     pub intake_bytes_max: u64,
     /// How often a mirror copies offsets and surveys its source, ms. Its other timers are
     /// multiples and fractions of this.

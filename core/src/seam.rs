@@ -218,7 +218,13 @@ pub enum NetOp {
     Limit(Box<ConnectionLimits>),
     /// Stop to accept connections.
     Deafen,
+    /// Memory for requests is short, or no longer. While it is, a client's read outside an
+    /// announced frame has at most [`RATIONED_READ_BYTES`], and no read keeps spare room.
+    Ration(bool),
 }
+
+/// Enough for a heartbeat or a small batch, and little enough for thousands of connections.
+pub const RATIONED_READ_BYTES: usize = 2 << 10;
 
 /// Whom the network dials, and whose certificates it accepts on the peer port.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -94,6 +94,8 @@ pub struct Session {
     pub stalled_since: Option<Mono>,
     /// The logs in which its records were acknowledged before their commit, since its last read.
     pub(crate) uncommitted: BTreeMap<LogId, Option<Need>>,
+    /// Its buffered bytes that no turn covers, as last counted.
+    pub(crate) loose_bytes: u64,
     splitter: FrameSplitter,
     /// A frame that was taken out and could not be served yet.
     held: Option<Bytes>,
@@ -135,6 +137,7 @@ impl Session {
             stalled_since: None,
             uncommitted: BTreeMap::new(),
             splitter: FrameSplitter::new(limits.request_bytes_max),
+            loose_bytes: 0,
             held: None,
             slots: VecDeque::new(),
             first: 0,
@@ -358,7 +361,7 @@ impl Session {
     }
 
     /// Whether its own bounds or its state keep it from taking another request.
-    fn is_blocked(&self, limits: &Limits) -> bool {
+    pub(crate) fn is_blocked(&self, limits: &Limits) -> bool {
         self.is_finishing
             || self.slots.len() >= limits.requests_in_flight_max
             || self.held_until.is_some()
@@ -375,16 +378,19 @@ impl Session {
             && self.splitter.next_key().is_some_and(|key| key == PRODUCE || is_long())
     }
 
-    /// The ID, API key and length of the request that is held or incomplete, unless the session
-    /// could not take it anyway.
-    pub(crate) fn next_request(&self, limits: &Limits) -> Option<(RequestId, i16, usize)> {
+    /// The bytes that have arrived and are not served yet.
+    pub(crate) fn buffered_bytes(&self) -> u64 {
+        (self.splitter.held() + self.held.as_ref().map_or(0, Bytes::len)) as u64
+    }
+
+    /// The ID, API key and length of the request that is held or incomplete.
+    pub(crate) fn next_request(&self) -> Option<(RequestId, i16, usize)> {
         let (key, bytes) = match &self.held {
             Some(frame) => (i16::from_be_bytes(*frame.first_chunk()?), frame.len()),
             None => self.splitter.incomplete()?,
         };
         let id = RequestId { conn: self.conn, seq: self.first + self.slots.len() as u64 };
-        let is_able = !self.closing && !self.entry.is_stranger() && !self.is_blocked(limits);
-        is_able.then_some((id, key, bytes))
+        (!self.closing).then_some((id, key, bytes))
     }
 
     /// Stops or resumes receiving the incomplete request, with the next [`Session::steer`].
@@ -406,8 +412,13 @@ impl Session {
             let conn = self.conn;
             net.push(if off { NetOp::ReadOff { conn } } else { NetOp::ReadOn { conn } });
         }
+        self.announce(EXPECT_BYTES_MIN, net);
+    }
+
+    /// Tells the network the length of the incomplete frame once, if it lacks over `bytes_min`.
+    pub(crate) fn announce(&mut self, bytes_min: u32, net: &mut Vec<NetOp>) {
         let wanted = u32::try_from(self.splitter.wanted()).unwrap_or(u32::MAX);
-        if wanted > EXPECT_BYTES_MIN && !std::mem::replace(&mut self.is_announced, true) {
+        if wanted > bytes_min && !std::mem::replace(&mut self.is_announced, true) {
             net.push(NetOp::Expect { conn: self.conn, bytes: wanted });
         }
     }

@@ -8,6 +8,7 @@ mod entry;
 mod intake;
 mod logins;
 mod ordering;
+mod reading;
 #[cfg(test)]
 pub(crate) mod tests;
 mod throttle;
@@ -33,8 +34,8 @@ use crate::waits::{Served, Wait};
 use audit::Trail;
 use bytes::Bytes;
 use entry::{Dismissal, Entered};
-use intake::{Demand, Intake};
 use logins::Logins;
+use reading::Reading;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Room, StorageConfig};
 use sordini_marks::{Mark, MarkCounts};
@@ -42,7 +43,6 @@ use sordini_mutant::mutant;
 use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::message::Message;
 use sordini_wire::message::header::RequestHeader;
-use sordini_wire::message::produce::ProduceRequest;
 use sordini_wire::primitive::Reader;
 use std::time::Duration;
 use throttle::Admission;
@@ -67,7 +67,7 @@ pub struct Shard {
     dismissals: BTreeMap<(Mono, ConnId), Dismissal>,
     /// Those who are held back until then.
     held_back: BTreeSet<(Mono, ConnId)>,
-    intake: Intake,
+    reading: Reading,
     logins: Logins,
     /// Requests that were answered, counted.
     requests: Requests,
@@ -95,12 +95,12 @@ impl Shard {
         seed: [u8; 32],
     ) -> Shard {
         Shard {
+            reading: Reading::new(&limits),
             node: Node::new(config, limits, storage, seed),
             sessions: BTreeMap::new(),
             ready: BTreeSet::new(),
             dismissals: BTreeMap::new(),
             held_back: BTreeSet::new(),
-            intake: Intake::default(),
             logins: Logins::default(),
             requests: Requests::default(),
             refusals: Refusals::default(),
@@ -313,23 +313,6 @@ impl Shard {
         self.steer(now.mono, conn, out);
     }
 
-    /// Decides whether a connection is read.
-    fn steer(&mut self, now: Mono, conn: ConnId, out: &mut Outbox) {
-        let Some(session) = self.sessions.get_mut(&conn) else { return };
-        let (limits, is_stalled) = (&self.node.local.limits, session.is_stalled());
-        let demand = session.next_request(limits).and_then(|(id, key, bytes)| {
-            // A request that waits for its own partition must not hold up the others.
-            let counts =
-                key == ProduceRequest::API_KEY && (!is_stalled || self.node.waits.is_stalled(id));
-            counts.then_some(Demand { seq: id.seq, bytes: bytes as u64, is_stalled })
-        });
-        let is_queued = self.intake.update(now, conn, demand, limits.intake_bytes_max);
-        self.node.replicas.store.marks().mark_if(Mark::RequestQueued, is_queued);
-        session.set_queued(is_queued);
-        session.steer(limits, &mut out.net);
-        session.invariants(limits);
-    }
-
     /// Whether a connection is a client's, and not another node's.
     pub fn is_client(&self, conn: ConnId) -> bool {
         self.sessions.contains_key(&conn)
@@ -463,9 +446,7 @@ impl Shard {
                 break;
             }
         }
-        while let Some(conn) = self.intake.next(now.mono, self.node.limits().intake_bytes_max) {
-            self.steer(now.mono, conn, out);
-        }
+        self.admit_requests(now.mono, out);
         if !self.listening_to_peers && self.node.replicas.speaks_to_peers(&self.node.local) {
             self.listening_to_peers = true;
             out.net.push(NetOp::ListenToPeers);
@@ -514,12 +495,13 @@ impl Shard {
             out.net.extract_if(sent.., |op| is_for(op, conn)).for_each(drop);
         }
         self.charge_unanswered(now.mono, conn);
-        let session = self.sessions.remove(&conn);
-        if let Some(until) = session.and_then(|session| session.held_until()) {
-            self.held_back.remove(&(until, conn));
+        if let Some(session) = self.sessions.remove(&conn) {
+            self.reading.forget(&session);
+            if let Some(until) = session.held_until() {
+                self.held_back.remove(&(until, conn));
+            }
         }
         self.ready.remove(&conn);
-        self.intake.remove(conn);
         self.audit.forget(conn);
         self.node.forget(conn);
     }
@@ -674,7 +656,7 @@ impl Machine for Shard {
     fn deadline(&self) -> Option<Mono> {
         let dismissal = self.dismissals.keys().next().map(|(at, _)| *at);
         let release = self.held_back.first().map(|(at, _)| *at);
-        let (intake, logins) = (self.intake.deadline(), self.logins.deadline());
+        let (intake, logins) = (self.reading.deadline(), self.logins.deadline());
         [self.node.deadline(), dismissal, release, self.unread_until, intake, logins]
             .into_iter()
             .flatten()

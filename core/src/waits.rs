@@ -339,7 +339,11 @@ impl Waits {
             }
             Wait::Lookup(_) | Wait::Members | Wait::Produce(_) => {}
             Wait::Stalled(scarce) => {
-                self.stalled[*scarce as usize].retain(|other| *other != id);
+                // Nearly always the first of what may be thousands.
+                let stalled = &mut self.stalled[*scarce as usize];
+                if let Some(at) = stalled.iter().position(|other| *other == id) {
+                    stalled.remove(at);
+                }
             }
             // It comes again under the same number, and must not be taken for what it was.
             Wait::Held(log) => {

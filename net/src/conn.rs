@@ -4,6 +4,7 @@ use crate::Options;
 use crate::inflow::{Got, Inflow};
 use crate::outflow::{Flow, Outflow};
 use crate::pipe::Pipe;
+use crate::tls_gate::Passage;
 use crate::waker::SocketWaker;
 use sordini_core::seam::{CloseReason, ListenerId, Mono};
 use std::hash::Hasher;
@@ -46,6 +47,9 @@ pub(crate) struct Conn {
     pub awaits_credit: bool,
     /// Whether it was last reported to be within an announced frame.
     pub is_unfinished: bool,
+    /// Its place at the TLS gate, and the bytes that it is charged there.
+    pub passage: Passage,
+    pub tls_charge: usize,
     /// It is in the line of those that the loop will look at.
     pub in_line: bool,
     /// Bytes written that the machine has not been told of.
@@ -113,6 +117,8 @@ impl Conn {
             unseen: 0,
             awaits_credit: false,
             is_unfinished: false,
+            passage: Passage::Outside,
+            tls_charge: 0,
             in_line: false,
             sent: 0,
             life: Life::Open,
@@ -138,7 +144,10 @@ impl Conn {
 
     /// Whether there is something that the loop or the disk has not done yet.
     pub fn is_busy(&self) -> bool {
-        self.in_line || self.unseen > 0 || self.outflow.is_reading()
+        self.in_line
+            || self.unseen > 0
+            || self.outflow.is_reading()
+            || self.passage == Passage::Waiting
     }
 
     /// Whether it may read. The machine sees each read before the next, since it may stop reading
@@ -173,10 +182,34 @@ impl Conn {
         matches!(&self.stream, Pipe::Tls(stream) if !stream.is_met())
     }
 
+    /// Whether it is from or to another node.
+    fn is_peer(&self) -> bool {
+        matches!(self.origin, Origin::Dialled | Origin::Accepted(ListenerId::PEERS))
+    }
+
+    /// The bytes in its incoming TLS buffers.
+    pub fn tls_bytes(&self) -> usize {
+        match &self.stream {
+            Pipe::Plain(_) => 0,
+            Pipe::Tls(stream) => stream.buffered_bytes(),
+        }
+    }
+
+    /// Whether a client's next request begins with a long TLS record.
+    pub fn awaits_long_record(&mut self) -> bool {
+        let is_exempt = self.is_peer() || self.inflow.is_within_frame();
+        let Pipe::Tls(stream) = &mut self.stream else { return false };
+        !is_exempt && stream.awaits_long_record(&mut Context::from_waker(&self.waker))
+    }
+
     /// One read.
-    pub fn read(&mut self, scratch: &mut [u8]) -> Got {
+    pub fn read(&mut self, scratch: &mut [u8], is_rationed: bool) -> Got {
         let mut cx = Context::from_waker(&self.waker);
-        match self.inflow.read(&mut self.stream, &mut cx, scratch) {
+        let got = match is_rationed && !self.is_peer() {
+            true => self.inflow.read_rationed(&mut self.stream, &mut cx, scratch),
+            false => self.inflow.read(&mut self.stream, &mut cx, scratch),
+        };
+        match got {
             // The socket is drained, which took no second call to learn; now ask to be woken.
             Got::Bytes { bytes, more: false } => {
                 Got::Bytes { bytes, more: self.stream.poll_read_ready(&mut cx).is_ready() }

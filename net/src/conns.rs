@@ -15,6 +15,7 @@ use crate::outflow::{Failed, FileBytes, Want};
 use crate::pipe::Pipe;
 use crate::system::attach;
 use crate::tls::{Scratch, TlsStream};
+use crate::tls_gate::{Passage, TlsGate};
 use crate::waker::{FileAnswer, FileReply, LoopWaker};
 use crate::window::Window;
 use sordini_core::seam::{CloseReason, ConnId, Event, Fact, ListenerId, Mono, NetOp};
@@ -45,6 +46,8 @@ pub(crate) struct Conns {
     conns: Table,
     attempts: HashMap<ConnId, Attempt, BuildHasherDefault<IdHasher>>,
     window: Window,
+    is_rationed: bool,
+    gate: TlsGate,
     /// Time of the turn.
     now: Mono,
     /// Those to look at; each is here at most once ([`Conn::in_line`]).
@@ -78,6 +81,8 @@ impl Conns {
             reports: Reports::default(),
             // One turn's reads may be with the machine while those of the next are made.
             window: Window::new(2 * options.turn_events_max, 2 * TURN_BYTES_MAX),
+            is_rationed: false,
+            gate: TlsGate::new(options.tls_bytes_max as usize / options.network_threads.max(1)),
             options,
             waker,
             conns: HashMap::default(),
@@ -133,6 +138,12 @@ impl Conns {
         }
         self.lose_patience();
         if self.window.is_open() {
+            for id in self.gate.release(self.now) {
+                if let Some(conn) = self.conns.get_mut(&id) {
+                    conn.passage = Passage::Granted;
+                    line_up(&mut self.line, id, conn);
+                }
+            }
             self.look_at(Rank::Peer, events_max);
             self.look_at(Rank::Client, events_max);
         }
@@ -174,6 +185,7 @@ impl Conns {
     /// Whether nothing waits to be looked at, as far as is known without asking the system.
     pub fn is_idle(&self) -> bool {
         (self.line.is_empty() || !self.window.is_open() && !self.has_handshakes())
+            && self.gate_deadline().is_none_or(|at| self.now < at)
             && self.reports.is_empty()
             && (self.sents.is_empty() || self.now < self.sents_due)
             && self.waker.is_quiet()
@@ -188,7 +200,11 @@ impl Conns {
     pub fn deadline(&self) -> Option<Mono> {
         let patience = self.patience.first().map(|(at, _)| *at);
         let sents = (!self.sents.is_empty()).then_some(self.sents_due);
-        patience.into_iter().chain(sents).min()
+        patience.into_iter().chain(sents).chain(self.gate_deadline()).min()
+    }
+
+    fn gate_deadline(&self) -> Option<Mono> {
+        self.gate.deadline().filter(|_| self.window.is_open())
     }
 
     /// Starts the file reads that responses now wait for; `read` is given the slice, the bytes wished for, and where to answer.
@@ -219,6 +235,7 @@ impl Conns {
             Command::Idle { conn, is_owed } => self.verdicts.push((conn, is_owed)),
             Command::Evict(id) => self.gone(id, CloseReason::Idle),
             Command::CloseAll => self.close_all(),
+            Command::Ration(is_on) => self.is_rationed = is_on,
         }
     }
 
@@ -398,7 +415,18 @@ impl Conns {
             self.window.wait();
             return 0;
         }
-        let end = match conn.read(&mut self.scratch) {
+        match conn.passage {
+            Passage::Waiting if open => return 0,
+            Passage::Outside if open && self.gate.is_closed() => {
+                if conn.awaits_long_record() {
+                    conn.passage = Passage::Waiting;
+                    self.gate.push(id);
+                    return 0;
+                }
+            }
+            _ => conn.passage = Passage::Outside,
+        }
+        let end = match conn.read(&mut self.scratch, open && self.is_rationed) {
             Got::Nothing => return 0,
             Got::Bytes { bytes, more } => {
                 let len = bytes.len();
@@ -513,6 +541,7 @@ impl Conns {
         }
         self.reports.notes.push(Note::Left { conn: id, origin: conn.origin, ip: conn.peer.ip() });
         self.held.change(conn.outflow.held(), 0);
+        self.gate.charge(&mut conn.tls_charge, 0);
         conn.inflow = Inflow::default();
         self.reports.progress(id, &mut conn);
         match conn.life {
@@ -539,6 +568,8 @@ impl Conns {
             NetOp::ReadOff { .. } => {
                 conn.reading = false;
                 conn.inflow.pause();
+                let bytes = conn.tls_bytes();
+                self.gate.charge(&mut conn.tls_charge, bytes);
                 self.reports.progress(id, conn);
                 // It may read on once it knows.
                 if conn.sent > 0 {
@@ -547,6 +578,7 @@ impl Conns {
             }
             NetOp::ReadOn { .. } => {
                 conn.reading = true;
+                self.gate.charge(&mut conn.tls_charge, 0);
                 self.reports.progress(id, conn);
                 line_up(&mut self.line, id, conn);
             }

@@ -17,6 +17,7 @@
 
 use crate::pipe::Pipe;
 use bytes::{BufMut, BytesMut};
+use sordini_core::seam::RATIONED_READ_BYTES;
 use std::io;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
@@ -122,6 +123,29 @@ impl Inflow {
         } else {
             self.read_shared(stream, cx, scratch)
         }
+    }
+
+    /// One read while memory is short: it keeps only the bytes that have come.
+    pub fn read_rationed(
+        &mut self,
+        stream: &mut Pipe,
+        cx: &mut Context<'_>,
+        scratch: &mut [u8],
+    ) -> Got {
+        if self.missing == 0 {
+            self.settle();
+            return self.read_shared(stream, cx, &mut scratch[..RATIONED_READ_BYTES]);
+        }
+        if self.room.capacity() > 0 {
+            return self.read_frame(stream, cx);
+        }
+        self.room = BytesMut::with_capacity(self.missing.min(READ_BYTES_MAX));
+        let mut got = self.read_frame(stream, cx);
+        self.room = BytesMut::new();
+        if let Got::Bytes { bytes, more: false } = &mut got {
+            *bytes = BytesMut::from(&bytes[..]);
+        }
+        got
     }
 
     /// Goes on with an announced frame.

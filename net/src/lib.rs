@@ -23,7 +23,7 @@
 //! | `network` | the machine thread's part: connection ids, limits of the whole broker, routing |
 //! | `listen`, `acceptor`, `admission`, `peer_port` | incoming connections and their limits |
 //! | `dialler`, `resolver` | outgoing connections |
-//! | `unfinished` | the bound on incomplete requests |
+//! | `unfinished`, `tls_gate` | the bounds on incomplete requests, and on decrypted records |
 //! | `threads`, `messages` | the network threads, and what passes between them and `network` |
 //! | `conns`, `window` | the connections of one thread, and its read credits |
 //! | `conn`, `inflow`, `outflow` | one connection and its two directions |
@@ -55,6 +55,7 @@ mod store;
 mod system;
 mod threads;
 mod tls;
+mod tls_gate;
 mod unfinished;
 mod waker;
 mod window;
@@ -145,6 +146,8 @@ pub struct Options {
     /// Bytes of requests that are not whole yet, of all connections together (about: long requests count). Beyond it
     /// the connection that is silent longest within a request is closed.
     pub unfinished_bytes_max: u64,
+    /// Bytes in the TLS buffers of all paused connections. Beyond it, long requests are not begun.
+    pub tls_bytes_max: u64,
     /// How long a closing connection may go without taking bytes that are queued for it.
     pub linger: Duration,
     /// How long an orderly end may take.
@@ -174,6 +177,7 @@ impl Default for Options {
             connections_per_ip_max: u32::MAX,
             idle_max: Some(Duration::from_secs(600)),
             unfinished_bytes_max: 256 << 20,
+            tls_bytes_max: 32 << 20,
             linger: Duration::from_secs(5),
             grace: Duration::from_secs(30),
             turn_events_max: 256,

@@ -28,6 +28,8 @@ pub(crate) enum Command {
     Evict(ConnId),
     /// Close every connection once its queue is written, and report [`Note::Flushed`].
     CloseAll,
+    /// [`NetOp::Ration`].
+    Ration(bool),
 }
 
 /// An incoming connection.

@@ -175,10 +175,7 @@ impl Network {
     pub fn close_all(&mut self) {
         self.acceptor.open(Open::Nobody);
         self.unflushed = self.options.network_threads.max(1);
-        match &mut self.owners {
-            Owners::Inline(conns) => conns.apply(Command::CloseAll),
-            Owners::Threads(threads) => threads.close_all(),
-        }
+        self.owners.broadcast(|| Command::CloseAll);
         self.hand_over();
     }
 
@@ -250,6 +247,7 @@ impl Net for Network {
                 NetOp::ListenToPeers => self.acceptor.open(Open::Peers),
                 NetOp::Listen => self.acceptor.open(Open::Everybody),
                 NetOp::Limit(limits) => self.acceptor.limit(*limits),
+                NetOp::Ration(is_on) => self.owners.broadcast(|| Command::Ration(is_on)),
                 NetOp::Deafen => self.acceptor.open(Open::Nobody),
             }
         }
@@ -262,6 +260,13 @@ impl Owners {
         match self {
             Owners::Inline(conns) => conns.apply(command),
             Owners::Threads(threads) => threads.send(conn, command),
+        }
+    }
+
+    fn broadcast(&mut self, command: impl Fn() -> Command) {
+        match self {
+            Owners::Inline(conns) => conns.apply(command()),
+            Owners::Threads(threads) => threads.broadcast(command),
         }
     }
 

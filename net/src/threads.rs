@@ -88,9 +88,9 @@ impl Threads {
         self.links[index as usize].commands.push(command);
     }
 
-    /// Queues [`Command::CloseAll`] for every thread.
-    pub fn close_all(&mut self) {
-        self.links.iter_mut().for_each(|link| link.commands.push(Command::CloseAll));
+    /// Queues a command for every thread.
+    pub fn broadcast(&mut self, command: impl Fn() -> Command) {
+        self.links.iter_mut().for_each(|link| link.commands.push(command()));
     }
 
     /// Gives the queued commands to the threads.

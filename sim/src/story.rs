@@ -175,6 +175,8 @@ pub fn net_operation(op: &NetOp) -> String {
         NetOp::Listen => "listen for clients".into(),
         NetOp::Peers(peers) => format!("the nodes are {:?}", peers.nodes.values()),
         NetOp::Limit(_) => "set connection limits".into(),
+        NetOp::Ration(true) => "ration reads".into(),
+        NetOp::Ration(false) => "stop rationing reads".into(),
         NetOp::Deafen => "stop listening".into(),
     }
 }

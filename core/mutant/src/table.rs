@@ -437,6 +437,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Sordini 119bbe5",
     },
     Mutant {
+        id: "J14",
+        change: "slow senders are read however much memory their requests hold",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
         id: "K01",
         change: "producer state is lost on restart",
         known_from: "Redpanda #3039; KAFKA-5829",

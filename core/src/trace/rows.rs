@@ -244,6 +244,7 @@ variants!(NetOp {
     8 ListenToPeers,
     9 Limit(limits),
     10 Peers(addresses),
+    11 Ration(is_on),
 });
 
 variants!(Fact {

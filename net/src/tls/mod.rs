@@ -28,6 +28,8 @@ const WRITE_BYTES_MAX: usize = 4 * RECORD_BYTES;
 const INCOMING_BYTES: usize = 96 << 10;
 /// Least that is read from a socket in one go, in bytes.
 const READ_BYTES_MIN: usize = 4 << 10;
+/// Length of a record's header.
+const HEADER_BYTES: usize = 5;
 /// First byte of a client's greeting.
 const GREETING: u8 = 0x16;
 
@@ -172,6 +174,27 @@ impl TlsStream {
     /// Whether ciphertext waits for the socket.
     pub fn has_unsent(&self) -> bool {
         !self.unsent.is_empty()
+    }
+
+    /// About the memory of what has been read and not passed on.
+    pub fn buffered_bytes(&self) -> usize {
+        self.partial.capacity() + self.plain.capacity()
+    }
+
+    /// Whether the next read would begin with a long record. Only its header is read for that.
+    pub fn awaits_long_record(&mut self, cx: &mut Context<'_>) -> bool {
+        if !self.plain.is_empty() || !self.is_starved || self.partial.len() > READ_BYTES_MIN {
+            return false;
+        }
+        if self.partial.len() < HEADER_BYTES {
+            let mut header = [0; HEADER_BYTES];
+            let mut came = ReadBuf::new(&mut header[self.partial.len()..]);
+            // After an error, the next read finds the connection closed.
+            _ = Pin::new(&mut self.stream).poll_read(cx, &mut came);
+            self.partial.extend_from_slice(came.filled());
+        }
+        self.partial.shrink_to_fit();
+        self.wanted(0) > RECORD_BYTES / 2
     }
 
     /// Whether a read would bring something.

@@ -360,7 +360,7 @@ impl World {
                 node.built_on_ruins |= node.ruined;
             }
             NetOp::Deafen => self.nodes[id as usize].listening = false,
-            NetOp::Expect { .. } | NetOp::Limit(_) | NetOp::Peers(_) => {}
+            NetOp::Expect { .. } | NetOp::Limit(_) | NetOp::Peers(_) | NetOp::Ration(_) => {}
         }
     }
 

@@ -439,7 +439,7 @@ impl World {
             self.start_store(id)?;
             self.take_source_ops(id);
             if self.events.is_multiple_of(INVARIANTS_ONE_IN) {
-                self.nodes[id as usize].shard.node().invariants();
+                self.nodes[id as usize].shard.invariants();
             }
         }
         self.count_turn(id);
