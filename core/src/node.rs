@@ -96,7 +96,7 @@ impl Node {
         let others = config.members.iter().copied().filter(|node| *node != config.node_id);
         let peers = Peers::new(config.node_id, others).with_roster(config.roster.clone());
         Node {
-            replicas: Replicas::new(storage, !config.members.is_empty()),
+            replicas: Replicas::new(storage, !config.members.is_empty(), limits.scan_items_max),
             clients: Clients::new(&config, seed),
             peers: peers.with_listeners(Listeners::of(&config)),
             local: Local { config, limits, stage: Stage::Booting },
@@ -156,7 +156,8 @@ impl Node {
                 self.replicas.load.on_disk_error(ctx.now.mono);
             }
         }
-        let Some(ticket) = self.replicas.disk_tasks.complete(&self.replicas.partitions, number)
+        let Some(ticket) =
+            self.replicas.disk_tasks.complete(&self.replicas.partitions, ctx, number)
         else {
             return;
         };

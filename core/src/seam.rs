@@ -9,7 +9,7 @@ pub mod source;
 pub mod store;
 
 pub use crate::auth::confidence::{Hidden, Outcomes};
-pub use crate::base::{ConnId, ListenerId};
+pub use crate::base::{ConnId, FairQueue, ListenerId};
 use crate::config::connections::ConnectionLimits;
 use crate::validation::{Check, Unfit};
 use bytes::{Bytes, BytesMut};
@@ -241,7 +241,7 @@ pub struct PeerAddresses {
 #[allow(missing_docs, clippy::large_enum_variant)] // a variant says what its fields are; moved once
 pub enum Job {
     /// A look at the records of a batch for this log. No other such job has its number.
-    Check { log: LogId, number: u32, check: Check },
+    Check { log: LogId, number: u32, check: Check, conn: ConnId },
     /// A piece of a segment, for the cleaning with this number.
     Compact { number: u64, task: Task },
 }
@@ -250,10 +250,21 @@ impl Job {
     /// Does it, which takes up to some seconds.
     pub fn run(self) -> Event {
         match self {
-            Job::Check { log, number, check } => {
+            Job::Check { log, number, check, .. } => {
                 Event::Checked { log, number, result: check.run() }
             }
             Job::Compact { number, task } => Event::Compacted { number, output: task.run() },
+        }
+    }
+
+    /// Its owner and its cost in a [`FairQueue`]. All compaction counts as one connection.
+    pub fn share(&self) -> (Option<ConnId>, u32) {
+        const COMPACT_NS: u32 = 20_000_000;
+        match self {
+            Job::Check { check, conn, .. } => {
+                (Some(*conn), u32::try_from(check.expected_ns()).unwrap_or(u32::MAX).max(1))
+            }
+            Job::Compact { .. } => (None, COMPACT_NS),
         }
     }
 
@@ -344,7 +355,8 @@ pub trait Net {
     fn submit(&mut self, ops: &mut Vec<NetOp>);
 }
 
-/// Where jobs go. Each comes back as the event that [`Job::run`] gives, in any order.
+/// Where jobs go. Each comes back as the event that [`Job::run`] gives, in any order. Those that
+/// wait take turns by [`Job::share`].
 pub trait Workers {
     /// Takes all jobs out of `jobs`.
     fn submit(&mut self, jobs: &mut Vec<Job>);

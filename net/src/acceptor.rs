@@ -159,6 +159,10 @@ impl Acceptor {
                 Poll::Pending => listener.ready = false,
                 Poll::Ready(Ok((stream, peer))) => {
                     let id = listener.id;
+                    if id != ListenerId::PEERS {
+                        // Listeners take turns, or a crowd at one would get every free place.
+                        self.listeners[index..].rotate_left(1);
+                    }
                     if self.admit(now, id, peer.ip()) {
                         if let Err(error) = tune(&stream) {
                             tracing::debug!(%peer, %error, "cannot set socket options");
@@ -222,4 +226,28 @@ fn is_guests_fault(error: &io::Error) -> bool {
             | io::ErrorKind::ConnectionReset
             | io::ErrorKind::Interrupted
     )
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listeners_take_turns() {
+        let any: SocketAddr = "127.0.0.1:0".parse().unwrap();
+        let listeners = Listeners::bind(&[(ListenerId(0), any), (ListenerId(1), any)], 16).unwrap();
+        let addresses = listeners.addrs().unwrap().repeat(2).into_iter();
+        let _clients = Vec::from_iter(addresses.map(|(_, at)| std::net::TcpStream::connect(at)));
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async {
+            let mut acceptor =
+                Acceptor::new(listeners, &LoopWaker::new(), &Options::default()).unwrap();
+            acceptor.open(Open::Everybody);
+            // Lets the runtime poll the sockets.
+            tokio::time::sleep(PAUSE).await;
+            let room = Room { clients: true, peers: true };
+            let order = [(); 4].map(|()| acceptor.accept(Mono(0), 0, room).unwrap().listener.0);
+            assert_eq!(order, [0, 1, 0, 1]);
+        });
+    }
 }

@@ -5,21 +5,20 @@
 //! only when all that it has are busy: many brokers never need any. With the process they end,
 //! whatever they are doing; a machine that still waits for a job does not say that it is drained.
 //!
-//! Waking a thread costs about as much as a small validation. So the short jobs of a turn go in
-//! bundles, whose results return together.
+//! Connections take turns, so a backfill does not delay the batches of others. Waking a thread
+//! costs about as much as a small validation, so a thread takes short jobs in bundles, whose
+//! results return together.
 
 use crate::os;
 use crate::waker::{LoopWaker, lock};
-use sordini_core::seam::{self, Event, Job};
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex};
+use sordini_core::seam::{self, ConnId, Event, FairQueue, Job};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread;
 
 /// A job that is expected to take longer is a slow one, ns.
 const QUICK_NS_MAX: u64 = 20_000_000;
 
-/// A bundle ends once its jobs are expected to take so long, ns.
+/// The most time that a bundle of several jobs is expected to take, ns.
 const BUNDLE_NS: u64 = 500_000;
 
 /// Most threads of each pool.
@@ -32,8 +31,8 @@ const SLOW_NICENESS: i32 = 5;
 /// See the module.
 pub(crate) struct Workers {
     done: Arc<Done>,
-    quick: Pool<Vec<Job>>,
-    slow: Pool<Vec<Job>>,
+    quick: Pool<Job>,
+    slow: Pool<Job>,
 }
 
 /// Results on their way to the loop.
@@ -52,8 +51,7 @@ impl Workers {
                 lock(&done.events).extend(events);
                 done.waker.ring();
             };
-            let run = |jobs: Vec<Job>| jobs.into_iter().map(Job::run).collect();
-            Pool::new(name, threads.clamp(1, threads_max), niceness, run, deliver)
+            Pool::new(name, threads.clamp(1, threads_max), niceness, Job::run, deliver)
         };
         let quick = pool("quick-work", QUICK_THREADS_MAX, 0);
         let slow = pool("slow-work", SLOW_THREADS_MAX, SLOW_NICENESS);
@@ -68,23 +66,12 @@ impl Workers {
 
 impl seam::Workers for Workers {
     fn submit(&mut self, jobs: &mut Vec<Job>) {
-        let (mut bundle, mut bundle_ns) = (Vec::new(), 0);
-        for job in jobs.drain(..) {
-            let ns = job.expected_ns();
-            if ns > QUICK_NS_MAX {
-                self.slow.submit(vec![job]);
-                continue;
-            }
-            bundle.push(job);
-            bundle_ns += ns;
-            if bundle_ns >= BUNDLE_NS {
-                self.quick.submit(std::mem::take(&mut bundle));
-                bundle_ns = 0;
-            }
+        if jobs.is_empty() {
+            return;
         }
-        if !bundle.is_empty() {
-            self.quick.submit(bundle);
-        }
+        let slow = jobs.extract_if(.., |job| job.expected_ns() > QUICK_NS_MAX);
+        self.slow.submit(slow.map(|job| (job.share(), job)));
+        self.quick.submit(jobs.drain(..).map(|job| (job.share(), job)));
     }
 }
 
@@ -94,16 +81,30 @@ struct Pool<J> {
     niceness: i32,
     threads: usize,
     threads_max: usize,
-    jobs: Sender<J>,
     shared: Arc<Shared<J>>,
 }
 
 struct Shared<J> {
-    jobs: Mutex<Receiver<J>>,
-    /// Jobs that wait or run.
-    pending: AtomicUsize,
-    work: fn(J) -> Vec<Event>,
+    state: Mutex<State<J>>,
+    ready: Condvar,
+    work: fn(J) -> Event,
     deliver: Box<dyn Fn(Vec<Event>) + Send + Sync>,
+}
+
+struct State<J> {
+    /// The jobs that wait, each with its share of a bundle in ns, and the sum of those.
+    queue: FairQueue<Option<ConnId>, (u64, J)>,
+    queued_ns: u64,
+    /// The threads that have a bundle.
+    busy: usize,
+    is_closed: bool,
+}
+
+impl<J> Drop for Pool<J> {
+    fn drop(&mut self) {
+        lock(&self.shared.state).is_closed = true;
+        self.shared.ready.notify_all();
+    }
 }
 
 impl<J: Send + 'static> Pool<J> {
@@ -111,24 +112,32 @@ impl<J: Send + 'static> Pool<J> {
         name: &'static str,
         threads_max: usize,
         niceness: i32,
-        work: fn(J) -> Vec<Event>,
+        work: fn(J) -> Event,
         deliver: impl Fn(Vec<Event>) + Send + Sync + 'static,
     ) -> Pool<J> {
-        let (jobs, receiver) = channel();
-        let (pending, deliver) = (AtomicUsize::new(0), Box::new(deliver));
-        let shared = Arc::new(Shared { jobs: Mutex::new(receiver), pending, work, deliver });
-        Pool { name, niceness, threads: 0, threads_max, jobs, shared }
+        let state = State { queue: FairQueue::default(), queued_ns: 0, busy: 0, is_closed: false };
+        let (state, ready) = (Mutex::new(state), Condvar::new());
+        let shared = Arc::new(Shared { state, ready, work, deliver: Box::new(deliver) });
+        Pool { name, niceness, threads: 0, threads_max, shared }
     }
 
-    fn submit(&mut self, job: J) {
-        let pending = self.shared.pending.fetch_add(1, Ordering::Relaxed) + 1;
-        if self.threads < pending.min(self.threads_max) {
+    /// Takes jobs, each with its owner and its expected time in ns.
+    fn submit(&mut self, jobs: impl Iterator<Item = ((Option<ConnId>, u32), J)>) {
+        let mut state = lock(&self.shared.state);
+        for ((owner, cost), job) in jobs {
+            let ns = u64::from(cost).clamp(1, BUNDLE_NS);
+            state.queue.push(owner, cost, (ns, job));
+            state.queued_ns += ns;
+        }
+        let (busy, bundles) = (state.busy, state.queued_ns.div_ceil(BUNDLE_NS) as usize);
+        drop(state);
+        (0..bundles.min(self.threads - busy)).for_each(|_| self.shared.ready.notify_one());
+        for _ in self.threads..(busy + bundles).min(self.threads_max) {
             self.grow();
         }
-        match self.threads {
-            // No thread could begin. Better everybody waits than this one for ever.
-            0 => self.shared.run(job),
-            _ => self.jobs.send(job).expect("the pool keeps the receiver"),
+        // No thread could begin. Better everybody waits than these jobs for ever.
+        while self.threads == 0 && !lock(&self.shared.state).queue.is_empty() {
+            self.shared.run(self.shared.next().expect("the pool is open"));
         }
     }
 
@@ -137,8 +146,8 @@ impl<J: Send + 'static> Pool<J> {
         let work = move || {
             let _guard = AbortOnPanic;
             os::lower_thread_priority(niceness);
-            while let Some(job) = shared.next() {
-                shared.run(job);
+            while let Some(bundle) = shared.next() {
+                shared.run(bundle);
             }
         };
         match thread::Builder::new().name(self.name.into()).spawn(work) {
@@ -152,15 +161,29 @@ impl<J: Send + 'static> Pool<J> {
 }
 
 impl<J> Shared<J> {
-    /// The next job, waited for; none once the loop has ended.
-    fn next(&self) -> Option<J> {
-        lock(&self.jobs).recv().ok()
+    /// The next bundle, waited for; none once the loop has ended.
+    fn next(&self) -> Option<Vec<J>> {
+        let is_idle = |state: &mut State<J>| state.queue.is_empty() && !state.is_closed;
+        let woken = self.ready.wait_while(lock(&self.state), is_idle);
+        let mut state = woken.unwrap_or_else(PoisonError::into_inner);
+        if state.is_closed {
+            return None;
+        }
+        let (mut bundle, mut bundle_ns) = (Vec::new(), 0_u64);
+        while state.queue.peek().is_some_and(|(ns, _)| bundle_ns + ns <= BUNDLE_NS) {
+            let (ns, job) = state.queue.pop().expect("just seen");
+            bundle.push(job);
+            bundle_ns += ns;
+        }
+        state.queued_ns -= bundle_ns;
+        state.busy += 1;
+        Some(bundle)
     }
 
-    fn run(&self, job: J) {
-        let events = (self.work)(job);
+    fn run(&self, bundle: Vec<J>) {
+        let events = bundle.into_iter().map(self.work).collect();
         // First, so that the job that follows from this result finds the thread free.
-        self.pending.fetch_sub(1, Ordering::Relaxed);
+        lock(&self.state).busy -= 1;
         (self.deliver)(events);
     }
 }
@@ -180,26 +203,42 @@ impl Drop for AbortOnPanic {
 mod tests {
     use super::*;
     use std::sync::Barrier;
+    use std::sync::mpsc::channel;
     use std::time::Duration;
+
+    /// A job that fills a bundle.
+    fn long<J>(conn: u64, job: J) -> ((Option<ConnId>, u32), J) {
+        ((Some(ConnId(conn)), BUNDLE_NS as u32), job)
+    }
+
+    #[test]
+    fn a_job_does_not_wait_for_the_backlog_of_another_connection() {
+        let (results, done) = channel();
+        let deliver = move |events: Vec<Event>| _ = results.send(events);
+        let mut pool = Pool::new("test", 1, 0, Event::DiskSize, deliver);
+        pool.submit([1; 100].into_iter().chain([2]).map(|conn| long(conn, conn)));
+        let place = done.iter().flatten().position(|event| matches!(event, Event::DiskSize(2)));
+        assert_eq!(place, Some(1));
+    }
 
     #[test]
     fn a_pool_grows_only_while_all_its_threads_are_busy() {
         let (results, done) = channel();
         let work = |barrier: Arc<Barrier>| {
             barrier.wait();
-            vec![Event::Tick]
+            Event::Tick
         };
         let mut pool = Pool::new("test", 3, 0, work, move |_| results.send(()).unwrap());
         let finish = || done.recv_timeout(Duration::from_secs(60)).expect("a result");
         assert_eq!(pool.threads, 0);
         for _ in 0..5 {
-            pool.submit(Arc::new(Barrier::new(1)));
+            pool.submit([long(0, Arc::new(Barrier::new(1)))].into_iter());
             finish();
         }
         assert_eq!(pool.threads, 1);
         // These finish only if three run at once.
         let barrier = Arc::new(Barrier::new(3));
-        (0..9).for_each(|_| pool.submit(barrier.clone()));
+        pool.submit((0..9).map(|_| long(0, barrier.clone())));
         (0..9).for_each(|_| finish());
         assert_eq!(pool.threads, 3);
     }

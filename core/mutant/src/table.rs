@@ -437,6 +437,16 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Sordini 119bbe5",
     },
     Mutant {
+        id: "J11",
+        change: "workers take jobs in the order of their arrival",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "J12",
+        change: "a request submits the disk reads of all its partitions at once",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
         id: "J14",
         change: "slow senders are read however much memory their requests hold",
         known_from: "Sordini 9c382412",

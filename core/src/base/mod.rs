@@ -6,6 +6,7 @@ pub mod commands;
 mod condition;
 pub(crate) mod coverage;
 pub(crate) mod episodes;
+mod fair_queue;
 pub(crate) mod identity;
 mod ids;
 pub mod mirror;
@@ -21,6 +22,7 @@ pub mod store_status;
 
 pub(crate) use backoff::Backoff;
 pub use condition::Condition;
+pub use fair_queue::FairQueue;
 pub use identity::{DirectoryId, Incarnation};
 pub use ids::{Call, ConnId, ListenerId, RequestId};
 pub use need::{Need, Needs, Scarce, Stop};

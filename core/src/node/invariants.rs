@@ -12,6 +12,7 @@ impl Node {
         self.metadata().invariants();
         self.partitions().values().for_each(|partition| partition.producers.invariants());
         self.waits.invariants();
+        self.replicas.disk_tasks.invariants();
         self.reads.invariants();
         self.coordinators.invariants();
         self.deliveries.invariants();

@@ -2,17 +2,67 @@
 //!
 //! A deposed leader's log may be truncated and refilled, so an offset means nothing without the
 //! epoch in which it was taken. A wait, a worker job or a disk read therefore carries a [`Scope`].
+//!
+//! The disk reads in the order of arrival. So that a request for thousands of partitions does not
+//! delay all others, each [`Reader`] has only a few reads there, and the rest wait here.
 
 use super::partitions::Partitions;
-use crate::base::Incarnation;
+use crate::base::{ConnId, Incarnation};
 use crate::context::{Ticket, TurnContext};
 use crate::response::Reply;
 use crate::seam::{DiskOp, Done};
 use crate::waits::Waits;
 use sordini_btree::BTreeMap;
-use sordini_log::disk::OpKind;
+use sordini_log::disk::{Lane, OpKind};
 use sordini_log::{Epoch, LogId};
 use sordini_mutant::mutant;
+use std::collections::VecDeque;
+
+/// The reads of one reader that the disk has at once: two for each of its threads, at most.
+const READS_MAX: usize = 32;
+const READS_MIN: usize = 4;
+
+/// Who may want a read for each of many partitions at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Reader {
+    Client(ConnId),
+    Followers,
+    Coordinators,
+    Shares,
+    AbortedIndexes,
+    Background,
+}
+
+impl Reader {
+    fn of(ticket: Ticket) -> Reader {
+        match ticket {
+            Ticket::Request { id, .. } => Reader::Client(id.conn),
+            Ticket::Follower(..) | Ticket::Repair(_) => Reader::Followers,
+            Ticket::Load { .. } => Reader::Coordinators,
+            Ticket::Share(_) => Reader::Shares,
+            Ticket::Aborted(_) => Reader::AbortedIndexes,
+            _ => Reader::Background,
+        }
+    }
+}
+
+/// The reads of one reader: the numbers of those that the disk has, and those that wait.
+#[derive(Clone, Debug, Default)]
+struct Window {
+    submitted: Vec<u64>,
+    waiting: VecDeque<(u64, OpKind)>,
+}
+
+impl Window {
+    fn fill(&mut self, reads_max: usize, disk: &mut Vec<DiskOp>) {
+        while mutant!(J12, self.submitted.len() < reads_max, true)
+            && let Some((number, kind)) = self.waiting.pop_front()
+        {
+            self.submitted.push(number);
+            disk.push(DiskOp { kind, done: Done::Ticket(number) });
+        }
+    }
+}
 
 /// The owner of asynchronous work. The work is void once its owner has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,13 +115,21 @@ impl Scope {
 }
 
 /// The operations in flight, oldest first.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct DiskTasks {
     tasks: BTreeMap<u64, (Ticket, Scope)>,
+    windows: BTreeMap<Reader, Window>,
+    reads_max: usize,
     next: u64,
 }
 
 impl DiskTasks {
+    /// A window shrinks with the slices of scans, so that the simulator's few partitions fill it.
+    pub fn new(scan_items_max: usize) -> DiskTasks {
+        let reads_max = scan_items_max.clamp(READS_MIN, READS_MAX);
+        DiskTasks { tasks: BTreeMap::new(), windows: BTreeMap::new(), reads_max, next: 0 }
+    }
+
     /// Submits a disk operation whose result comes back under `ticket`.
     pub fn submit(
         &mut self,
@@ -81,14 +139,42 @@ impl DiskTasks {
         ticket: Ticket,
     ) {
         self.tasks.insert(self.next, (ticket, Scope::of(partitions, ticket)));
-        ctx.disk.push(DiskOp { kind, done: Done::Ticket(self.next) });
+        if kind.lane() == Lane::Reads {
+            let window = self.windows.entry(Reader::of(ticket)).or_default();
+            window.waiting.push_back((self.next, kind));
+            window.fill(self.reads_max, ctx.disk);
+        } else {
+            ctx.disk.push(DiskOp { kind, done: Done::Ticket(self.next) });
+        }
         self.next += 1;
     }
 
     /// The ticket of a completed operation, unless its scope has ended.
-    pub fn complete(&mut self, partitions: &Partitions, number: u64) -> Option<Ticket> {
+    pub fn complete(
+        &mut self,
+        partitions: &Partitions,
+        ctx: &mut TurnContext<'_>,
+        number: u64,
+    ) -> Option<Ticket> {
         let (ticket, scope) = self.tasks.remove(&number)?;
+        let reader = Reader::of(ticket);
+        if let Some(window) = self.windows.get_mut(&reader) {
+            window.submitted.retain(|other| *other != number);
+            window.fill(self.reads_max, ctx.disk);
+            if window.submitted.is_empty() {
+                self.windows.remove(&reader);
+            }
+        }
         scope.is_live(partitions).then_some(ticket)
+    }
+
+    /// No reader has more than its share of the disk's queue, and no read waits needlessly.
+    pub fn invariants(&self) {
+        for (reader, Window { submitted, waiting }) in self.windows.iter() {
+            let share = self.reads_max.min(submitted.len() + waiting.len());
+            assert_eq!(submitted.len(), share, "the reads of {reader:?} in the disk's queue");
+            assert!(submitted.iter().all(|number| self.tasks.contains_key(number)));
+        }
     }
 
     /// The number of the oldest operation that a client, a coordinator or a follower waits for.

@@ -130,11 +130,11 @@ pub(crate) struct Replicas {
 }
 
 impl Replicas {
-    pub fn new(config: StorageConfig, is_clustered: bool) -> Replicas {
+    pub fn new(config: StorageConfig, is_clustered: bool, scan_items_max: usize) -> Replicas {
         let storage = Storage::new(config);
         Replicas {
             store: Store::new(if is_clustered { storage.replicated() } else { storage }),
-            disk_tasks: DiskTasks::default(),
+            disk_tasks: DiskTasks::new(scan_items_max),
             checkpoints: Checkpoints::default(),
             metadata: MetadataLog::new(),
             partitions: Partitions::new(is_clustered),

@@ -8,7 +8,7 @@
 //! waits for the next commit batch anyway, and stays only if it costs less than its hand-over.
 
 use super::partitions::Partitions;
-use crate::base::RequestId;
+use crate::base::{ConnId, RequestId};
 use crate::context::TurnContext;
 use crate::limits::Limits;
 use crate::partition::Partition;
@@ -116,7 +116,7 @@ impl ValidationQueue {
         mut check: Check,
     ) {
         check.batch = detach(ctx, check.batch);
-        let job = self.submit(ctx, partition.log, check);
+        let job = self.submit(ctx, requester.id.conn, partition.log, check);
         partition.queue.send_off(requester, job);
     }
 
@@ -133,7 +133,7 @@ impl ValidationQueue {
         let batch = detach(ctx, batch);
         let check = partition.long_check(ctx.now, batch.clone(), self.busy_ns_max(limits));
         let check = check.filter(|check| check.codec.is_none());
-        let job = check.map(|check| self.submit(ctx, partition.log, check));
+        let job = check.map(|check| self.submit(ctx, requester.id.conn, partition.log, check));
         if job.is_none() {
             self.batches += 1;
             self.bytes += batch.size() as u64;
@@ -141,13 +141,13 @@ impl ValidationQueue {
         partition.queue.push(requester, batch, job);
     }
 
-    fn submit(&mut self, ctx: &mut TurnContext<'_>, log: LogId, check: Check) -> u32 {
+    fn submit(&mut self, ctx: &mut TurnContext<'_>, conn: ConnId, log: LogId, check: Check) -> u32 {
         self.last_job = self.last_job.wrapping_add(1);
         let (number, bytes) = (self.last_job, check.batch.size() as u64);
         self.batches += 1;
         self.bytes += bytes;
         self.away.insert(number, bytes);
-        ctx.jobs.push(Job::Check { log, number, check });
+        ctx.jobs.push(Job::Check { log, number, check, conn });
         number
     }
 

@@ -212,7 +212,7 @@ variants!(StoreErrorKind {
 });
 
 variants!(Job {
-    0 Check { log, number, check },
+    0 Check { log, number, check, conn },
     1 Compact { number, task },
 });
 

@@ -110,7 +110,9 @@ fn jobs() -> Vec<Job> {
     };
     let rules = RecordRules { timestamps: TimestampRule::Append, ..rules };
     let other = Check { rules, codec: None, ..check.clone() };
-    [check, other].map(|check| Job::Check { log: LogId(4), number: 2, check }).into()
+    [check, other]
+        .map(|check| Job::Check { log: LogId(4), number: 2, check, conn: ConnId(3) })
+        .into()
 }
 
 fn effects() -> Outbox {

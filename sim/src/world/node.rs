@@ -4,6 +4,7 @@ use super::death::Remedy;
 use super::recorded::{Net, Recorded, Workers};
 use super::scheduled_crashes::{CrashPlan, CrashPoint};
 use super::trace::{self, Actor, Kind, Line};
+use super::work::Backlog;
 use super::{Death, World, WorldEvent};
 use crate::chance::{Chance, Entity, Purpose};
 use crate::clock::Clock;
@@ -134,8 +135,9 @@ pub struct Node {
     pub(crate) shard: Shard,
     pub(super) out: Outbox,
     pub(super) inbox: Vec<Event>,
-    /// What its workers have not done yet.
+    /// The jobs that its workers have, and those that wait for one.
     pub(super) jobs: Vec<Job>,
+    pub(super) backlog: Backlog,
     /// How many of them will be done at a time that is known.
     pub(super) jobs_due: usize,
     turn_due: bool,
@@ -211,6 +213,7 @@ impl Node {
             out: Outbox::default(),
             inbox: Vec::new(),
             jobs: Vec::new(),
+            backlog: Backlog::default(),
             jobs_due: 0,
             turn_due: false,
             timer_at: Nanos::MAX,
@@ -347,7 +350,7 @@ impl World {
         (node.working, node.held) = ([0; 3], [0; 3]);
         node.timer_at = Nanos::MAX;
         node.turn_due = false;
-        node.jobs_due = 0;
+        (node.jobs_due, node.backlog) = (0, Backlog::default());
         let life = node.life;
         self.tell_as(Kind::Boot, Actor::Node(id), || format!("process starts (run {life})"));
         self.deliver(id, Event::Boot);
@@ -429,6 +432,7 @@ impl World {
             self.tell_as(Kind::Submit, Actor::Node(id), || format!("submits {op}"));
         }
         self.check_inline_validation(id, validated_ns)?;
+        self.nodes[id as usize].backlog.check(id)?;
         if !self.nodes[id as usize].out.facts.is_empty() {
             self.handle_notes(id)?;
         }
