@@ -394,6 +394,22 @@ impl Waits {
         self.moved.extend(watching.into_iter().flatten());
     }
 
+    /// Has all fetches of a log evaluated again, also those that found it idle.
+    pub(crate) fn wake_fetches(&mut self, log: LogId) {
+        self.moved_logs.for_sessions.push(log);
+        let watching = self.logs.get(&log).map(|of_log| &of_log.watching);
+        self.moved.extend(watching.into_iter().flatten());
+    }
+
+    /// The fetches that wait for data, and that nothing is about to wake.
+    pub(crate) fn sleeping_fetches(&self) -> impl Iterator<Item = &Fetch> {
+        let is_settled = self.moved_logs.for_sessions.is_empty();
+        self.waits.iter().filter_map(move |(id, (_, wait))| {
+            let Wait::Fetch(fetch) = wait else { return None };
+            (is_settled && fetch.outstanding == 0 && !self.moved.contains(id)).then_some(&**fetch)
+        })
+    }
+
     /// A log starts at `start` durably. Takes out the answers that lack nothing any more.
     pub fn started(&mut self, log: LogId, start: Offset) {
         self.moved_logs.add(log);

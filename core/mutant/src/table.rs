@@ -447,8 +447,18 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Sordini 9c382412",
     },
     Mutant {
+        id: "J13",
+        change: "a fetch waits although one of its partitions has another leader",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
         id: "J14",
         change: "slow senders are read however much memory their requests hold",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "J15",
+        change: "a fetch at a follower is not woken when the leader is lost",
         known_from: "Sordini 9c382412",
     },
     Mutant {

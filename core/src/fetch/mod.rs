@@ -202,10 +202,11 @@ pub struct Fetch {
 }
 
 impl Fetch {
-    /// The logs that make it look again when they move: none while the disk reads for it.
+    /// The logs that make it look again when they move: none while the disk reads for it. An
+    /// unknown partition may appear with the next metadata.
     pub fn watches(&self) -> impl Iterator<Item = LogId> + '_ {
         let watched = if self.outstanding == 0 { &self.reads[..] } else { &[] };
-        watched.iter().filter_map(|read| read.log.map(|(log, _)| log))
+        watched.iter().map(|read| read.log.map_or(LogId::METADATA, |(log, _)| log))
     }
 
     /// Forgets what lies in memory: a fetch that waits for more reads it anew, and memory that is lent

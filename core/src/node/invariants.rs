@@ -13,7 +13,7 @@ impl Node {
         self.partitions().values().for_each(|partition| partition.producers.invariants());
         self.waits.invariants();
         self.replicas.disk_tasks.invariants();
-        self.reads.invariants();
+        self.reads.invariants(&self.replicas, &self.waits);
         self.coordinators.invariants();
         self.deliveries.invariants();
     }

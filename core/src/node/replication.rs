@@ -272,6 +272,7 @@ impl Node {
                         ctx,
                         self.replicas.partition(LogId::METADATA).high_watermark(),
                     );
+                    self.waits.wake_fetches(LogId::METADATA);
                 }
             }
         }

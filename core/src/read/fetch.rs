@@ -209,6 +209,7 @@ impl Reads {
             let is_near = options.knows_followers && replicas.partitions.follows(log);
             if !replicas.partitions.leads(log) && !is_near {
                 look.reads.push(PartRead::unknown(ReadError::NotLeader));
+                look.urgent |= mutant!(J13, true, false);
                 continue;
             }
             let first = left == options.bytes_max;

@@ -5,6 +5,7 @@ mod fetch_response;
 mod gaps;
 mod idle;
 mod idle_response;
+mod invariants;
 mod offsets;
 
 use crate::base::RequestId;
@@ -146,9 +147,5 @@ impl Reads {
             }
             self.retry_fetch(replicas, cx, id);
         }
-    }
-
-    pub fn invariants(&self) {
-        self.fetch_sessions.invariants();
     }
 }

@@ -18,6 +18,7 @@ use crate::waits::Waits;
 use bytes::Bytes;
 use sordini_log::{LogId, Now, Offset, Read, Room, Storage};
 use sordini_marks::Mark;
+use sordini_mutant::mutant;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Append, Body, Effect, Holding, Message, ReplicaId, Span};
 use sordini_wire::batch::{self, Batch};
@@ -475,6 +476,10 @@ impl Replicas {
                 }
                 Effect::Send(to, message) => {
                     self.send_to_replica(local, peers, ctx, log, to, message)
+                }
+                // A follower's consumers must learn of a new epoch or a lost leader.
+                Effect::Standing(_) if mutant!(J15, local.config.reads_nearby, false) => {
+                    waits.wake_fetches(log)
                 }
                 // Reassignments poll their progress.
                 Effect::Standing(_) | Effect::Settled(_) => {}
