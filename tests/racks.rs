@@ -154,3 +154,34 @@ fn a_fetch_from_the_nodes_own_rack_has_the_configured_pace() {
     assert!(has_records(&response.responses[0].partitions[0]));
     assert!(began.elapsed() >= Duration::from_millis(150), "it was not held");
 }
+
+#[test]
+fn followers_and_leaders_in_other_racks_pace_too() {
+    let scratch = tempfile::tempdir().expect("a scratch directory");
+    let keys = ["--set", SELECTOR, "--set", "broker.rack=NODE", "--set", "fetch.pace.us=200000"];
+    let (nodes, listen, _) = three(scratch.path(), &keys);
+    let run = |words: &str, input: &str| {
+        client(&Vec::from_iter(words.split(' ').chain(["--broker", &listen[0]])), input)
+    };
+    run("topic create orders --replicas 3 --partitions 2", "");
+    run("produce orders --partition 0", "x\n");
+    let partition =
+        |partition| FetchPartition { partition, partition_max_bytes: 1000, ..Default::default() };
+    let partitions = vec![partition(0), partition(1)];
+    let request = FetchRequest {
+        rack_id: "a rack without nodes".into(),
+        topics: vec![FetchTopic { topic: "orders".into(), partitions, ..Default::default() }],
+        max_wait_ms: 1000,
+        min_bytes: 1,
+        ..Default::default()
+    };
+    // One of them leads the idle partition.
+    for node in nodes.iter().flatten() {
+        crate::process::until("a paced response", || {
+            let began = Instant::now();
+            let response: FetchResponse = wire(node).ask(&request, 11).expect("a response");
+            has_records(&response.responses[0].partitions[0])
+                && began.elapsed() >= Duration::from_millis(190)
+        });
+    }
+}

@@ -19,6 +19,7 @@ use crate::fetch::session::{SessionError, SessionRequest, SessionUse, Viewer};
 use crate::fetch::{Fetch, FetchOptions, Target, TopicKey};
 use crate::node::{Lent, Node, TurnContext};
 use crate::quota::{self, Client, Limit};
+use crate::read::Access;
 use crate::response::Response;
 pub use crate::response::read_error_code as error_code;
 use crate::waits::Served;
@@ -95,11 +96,8 @@ pub fn handle(
     }
     let mut layout: Option<Layout> = None;
     if session.epoch != 0 {
-        let may_redirect = is_racked
-            && node.replicas.partitions.is_clustered()
-            && node.config().rack.as_deref() != Some(&*request.rack_id);
-        let may_be_idle = session.epoch < 0 && !may_redirect && !is_throttled;
-        let split = may_be_idle.then(|| split_idle(node, ctx, call, &request)).flatten();
+        let may_be_idle = session.epoch < 0 && !is_throttled;
+        let split = may_be_idle.then(|| split_idle(node, ctx, call, &request, options)).flatten();
         (session.targets, layout) = split.unwrap_or_else(|| (targets(&request, by_id), None));
         if let Some(layout) = &mut layout {
             layout.begin_pace(now, node.limits().fetch_pace_us);
@@ -168,6 +166,7 @@ fn split_idle(
     ctx: &TurnContext<'_>,
     call: Call,
     request: &FetchRequest,
+    FetchOptions { knows_followers, .. }: FetchOptions,
 ) -> Option<(Vec<Target>, Option<Layout>)> {
     // A denied partition is not idle, so `authorize` reports it.
     let (rights, by_id) = (node.rights(ctx).quiet(), call.version >= BY_ID);
@@ -179,7 +178,11 @@ fn split_idle(
     let allowed: Option<Vec<bool>> =
         rights.are_checked().then(|| request.topics.iter().map(may_read).collect());
     let may_read = |index: usize| allowed.as_ref().is_none_or(|allowed| allowed[index]);
-    node.reads.split_idle(&mut node.replicas, &mut node.waits, call.id, request, by_id, may_read)
+    let rack = &*request.rack_id;
+    let is_far = knows_followers && !rack.is_empty() && node.config().rack.as_deref() != Some(rack);
+    let other_rack = is_far.then_some((&node.peers, rack));
+    let access = Access { by_id, knows_followers, other_rack };
+    node.reads.split_idle(&mut node.replicas, &mut node.waits, call.id, request, access, may_read)
 }
 
 /// Marks the partitions that the client may not read. Returns whether a session may hold them: it

@@ -10,6 +10,7 @@ use crate::fetch::layout::{Layout, Slot};
 use crate::fetch::session::are_distinct;
 use crate::fetch::{Target, TopicKey};
 use crate::partition::Partition;
+use crate::peers::Peers;
 use crate::replicas::Replicas;
 use crate::waits::{Wait, Waits};
 use smallvec::SmallVec;
@@ -21,7 +22,16 @@ use sordini_wire::message::fetch::{FetchPartition, FetchRequest};
 /// From this many watchers on, those that no longer wait are dropped before the list grows.
 const WATCHERS_PRUNED_MIN: usize = 16;
 
-/// The logs that this node leads, and that a fetch without a session has named.
+/// How a client names partitions, and where it may read them.
+#[derive(Clone, Copy)]
+pub(crate) struct Access<'a> {
+    pub by_id: bool,
+    pub knows_followers: bool,
+    /// Its rack, if a follower there would be nearer than this node.
+    pub other_rack: Option<(&'a Peers, &'a str)>,
+}
+
+/// The logs that this node serves, and that a fetch without a session has named.
 #[derive(Clone, Debug, Default)]
 pub(super) struct IdleLogs {
     logs: LogMap<Entry>,
@@ -31,7 +41,7 @@ pub(super) struct IdleLogs {
 
 #[derive(Clone, Debug, Default)]
 struct Entry {
-    /// `None` since the log has moved.
+    /// `None` since the log has moved, and on a follower: not all its changes are signalled.
     end: Option<LogEnd>,
     /// The last fetch that has named the log, to notice one that names it twice.
     named_by: u64,
@@ -56,6 +66,14 @@ impl LogEnd {
             && partition.knows_log_start()
             && partition.holds(partition.started());
         is_settled.then(|| LogEnd { epoch, high_watermark, log_start: partition.log_start() })
+    }
+
+    /// The same on a follower.
+    fn followed(partition: &Partition) -> Option<LogEnd> {
+        let (high_watermark, log_start) = (partition.high_watermark(), partition.start_shown());
+        let is_settled = partition.last_stable_offset() == high_watermark
+            && partition.log_start() <= high_watermark;
+        is_settled.then(|| LogEnd { epoch: partition.epoch().wire(), high_watermark, log_start })
     }
 
     fn is_reached_by(self, asked: &FetchPartition) -> bool {
@@ -109,16 +127,29 @@ impl IdleLogs {
         }
     }
 
-    /// The entry of a log, with its end if it has one. None is added for a log without an end.
+    /// The entry of a log with its end, unless it has none or the client may be redirected.
     #[inline]
-    fn entry(&mut self, replicas: &Replicas, log: LogId) -> Option<&mut Entry> {
-        if self.logs.get(&log).is_some_and(|entry| entry.end.is_some()) {
-            return self.logs.get_mut(&log);
+    fn entry(
+        &mut self,
+        replicas: &Replicas,
+        log: LogId,
+        access: Access<'_>,
+    ) -> Option<(&mut Entry, LogEnd)> {
+        let partitions = &replicas.partitions;
+        let known = self.logs.get(&log).and_then(|entry| entry.end);
+        if known.is_none() && access.knows_followers && partitions.follows(log) {
+            let end = partitions.get(&log).and_then(LogEnd::followed)?;
+            return Some((self.logs.or_default(log), end));
         }
-        let end = replicas.partitions.get(&log).and_then(LogEnd::of)?;
+        let end = known.or_else(|| partitions.get(&log).and_then(LogEnd::of))?;
+        if let Some((peers, rack)) = access.other_rack
+            && partitions.follower_in(peers, log, rack, end.high_watermark).is_some()
+        {
+            return None;
+        }
         let entry = self.logs.or_default(log);
         entry.end = Some(end);
-        Some(entry)
+        Some((entry, end))
     }
 }
 
@@ -133,7 +164,7 @@ impl Reads {
         waits: &mut Waits,
         id: RequestId,
         request: &FetchRequest,
-        by_id: bool,
+        access: Access<'_>,
         may_read: impl Fn(usize) -> bool,
     ) -> Option<(Vec<Target>, Option<Layout>)> {
         self.wake_idle(replicas, waits);
@@ -144,7 +175,7 @@ impl Reads {
         let number = self.idle_logs.fetches;
         let topics = request.topics.iter().enumerate();
         for (index, topic) in topics.filter(|(_, topic)| !topic.partitions.is_empty()) {
-            let key = TopicKey::of(by_id, &topic.topic, topic.topic_id);
+            let key = TopicKey::of(access.by_id, &topic.topic, topic.topic_id);
             let known = match &key {
                 TopicKey::Name(name) => replicas.metadata.topic(name),
                 TopicKey::Id(id) => replicas.metadata.topic_by_id(*id),
@@ -153,14 +184,14 @@ impl Reads {
             for asked in &topic.partitions {
                 let mut idle = None;
                 if let Some(log) = known.and_then(|t| t.partition(asked.partition)).map(|p| p.log)
-                    && let Some(entry) = self.idle_logs.entry(replicas, log)
+                    && let Some((entry, end)) = self.idle_logs.entry(replicas, log, access)
                 {
                     if std::mem::replace(&mut entry.named_by, number) == number {
                         return None;
                     }
-                    if let Some(end) = entry.end.filter(|end| end.is_reached_by(asked)) {
+                    if end.is_reached_by(asked) {
                         sordini_log::cross_check!(
-                            end.is_current(replicas, log),
+                            entry.end.is_none() || end.is_current(replicas, log),
                             "{log} has moved from {end:?} without a signal"
                         );
                         entry.watch(waits, id, layout.next_position());

@@ -8,6 +8,8 @@ mod idle_response;
 mod invariants;
 mod offsets;
 
+pub(crate) use idle::Access;
+
 use crate::base::RequestId;
 use crate::context::{Context, Local};
 use crate::fetch::Target;
