@@ -90,6 +90,8 @@ pub struct Session {
     pub has_produced: bool,
     /// What it calls its software, once it has said so.
     software: Option<String>,
+    /// Whether that is built on librdkafka.
+    pub(crate) is_librdkafka: bool,
     /// When a request of this session first found no room; live while one waits for it.
     pub stalled_since: Option<Mono>,
     /// The logs in which its records were acknowledged before their commit, since its last read.
@@ -134,6 +136,7 @@ impl Session {
             has_waited: false,
             has_produced: false,
             software: None,
+            is_librdkafka: false,
             stalled_since: None,
             uncommitted: BTreeMap::new(),
             splitter: FrameSplitter::new(limits.request_bytes_max),
@@ -335,6 +338,8 @@ impl Session {
     /// Remembers what a request says of the client's software.
     pub fn meet(&mut self, request: &Bytes) {
         if let Some(software) = introduction::software(request) {
+            self.is_librdkafka =
+                software.contains("rdkafka") || software.starts_with("confluent-kafka");
             self.software = Some(software);
         }
     }

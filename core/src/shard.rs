@@ -219,6 +219,7 @@ impl Shard {
                 groups: session.entry.groups.at(self.node.metadata().feature_level()),
                 origin: session.entry.origin,
                 listener: session.listener,
+                is_librdkafka: session.is_librdkafka,
                 has_waited: session.has_waited,
                 is_over_quota: admission == Admission::Refused,
                 port: session.peer.port(),

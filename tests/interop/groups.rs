@@ -2,12 +2,14 @@
 
 use crate::clients::python;
 use crate::members::{Member, described, lines, shares, shell};
-use crate::process::until;
-use crate::shell::{root, scratch};
+use crate::nodes::{Layout, start_all};
+use crate::process::{spawn, until};
+use crate::shell::{root, scratch, sordini};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs;
-use std::process::Command;
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Command, Stdio};
 
 #[test]
 fn a_group_is_shared_with_kafka_python() {
@@ -60,4 +62,32 @@ fn a_group_of_the_new_protocol_is_shown_with_its_members() {
     let refused = shell.refused("group reset billing --to end --topic orders --execute");
     assert!(refused.contains("in use by 1 member (rdkafka on 127.0.0.1)"), "{refused}");
     drop(theirs);
+}
+
+#[test]
+fn librdkafka_commits_offsets_in_transactions_through_a_rolling_restart() {
+    let (dir, layout) = (scratch(), Layout::new(3));
+    let start = |id: usize| layout.start(id, dir.path(), &[]);
+    let (mut nodes, brokers) = (start_all(1..=3, start), layout.brokers());
+    let run = |words: &str| {
+        let out = sordini(words.split(' ').chain(["--broker", &brokers]), "");
+        assert!(out.status.success(), "{out:?}");
+    };
+    run("topic create orders --partitions 3 --replicas 3");
+    let mut command = Command::new(python());
+    command.arg(root().join("tests/clients/rolling_transactions.py"));
+    let mut child = spawn(command.arg(&brokers).args(["orders", "60"]).stdin(Stdio::piped()));
+    let mut counts = BufReader::new(child.stdout.take().expect("piped")).lines();
+    let mut commit = || {
+        writeln!(child.stdin.as_mut().expect("piped")).expect("it runs");
+        assert_eq!(counts.next().expect("a line").expect("text"), "12");
+    };
+    for id in 1..=3 {
+        commit();
+        run("cluster check --wait 60");
+        nodes.remove(0).stop();
+        commit();
+        nodes.push(start(id));
+    }
+    assert!(child.wait().expect("it ends with its input").success());
 }

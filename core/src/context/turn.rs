@@ -34,6 +34,8 @@ pub struct RequestContext {
     pub bytes: usize,
     /// Its client id and address.
     pub client: Client,
+    /// Whether its connection has named a client that is built on librdkafka.
+    pub(crate) is_librdkafka: bool,
     /// The authenticated principal.
     pub principal: Principal,
     /// Its groups, as far as they count at the feature level.
