@@ -154,6 +154,9 @@ enum Command {
     #[cfg(not(feature = "sim"))]
     #[command(before_help = missing::HELP, after_help = SIM_EXAMPLES)]
     Sim(missing::AnyArgs),
+    /// Run a step of the Helm chart
+    #[command(subcommand, hide = true, after_help = crate::kubernetes::EXAMPLES)]
+    Kubernetes(crate::kubernetes::KubernetesCommand),
     /// Print a completion script for a shell
     #[command(after_help = COMPLETIONS_EXAMPLES)]
     Completions {
@@ -227,6 +230,7 @@ impl Cli {
             Command::Sim(_) => unreachable!("it has exit codes of its own, see `Cli::sim`"),
             #[cfg(not(feature = "sim"))]
             Command::Sim(_) => Err(missing::error("simulator", "sim")),
+            Command::Kubernetes(command) => crate::kubernetes::run(&command),
             Command::Completions { shell } => {
                 let mut script = Vec::new();
                 clap_complete::generate(shell, &mut Cli::command(), "sordini", &mut script);

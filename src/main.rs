@@ -23,6 +23,7 @@
 //! | [`sim`] | the simulator: scenarios, swarms, replays |
 //! | [`store`] | the object store of a running cluster |
 //! | [`mirror`] | copies of another cluster's topics, the cut-over, and the way back |
+//! | [`kubernetes`] | the Jobs and the init container of the Helm chart |
 //! | [`health`] | whether a broker answers |
 //! | [`interrupt`] | Ctrl-C in the middle of long work |
 //! | [`output`] | tables, sizes and progress as people see them |
@@ -52,6 +53,7 @@ mod export;
 mod health;
 mod import;
 mod interrupt;
+mod kubernetes;
 mod login;
 #[cfg(not(all(feature = "sim", feature = "test-broker", feature = "tiered")))]
 mod missing;
