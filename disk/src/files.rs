@@ -142,6 +142,12 @@ impl Files {
         }
     }
 
+    /// Creates a missing file without keeping it open: the empty indexes of thousands of new logs
+    /// would push their segments out of the table, each with a sync.
+    pub(crate) fn touch(&self, name: &FileName) -> Result<(), DiskError> {
+        self.open_new(name, Missing::Make).map(drop)
+    }
+
     /// `None` if a segment may have been recycled while it was opened.
     fn try_open(&self, name: &FileName, missing: Missing) -> Result<Option<Arc<Open>>, DiskError> {
         let forgets = {
@@ -236,9 +242,7 @@ impl Files {
             let mut table = self.table();
             let Some(name) = table.unused() else { return false };
             let open = table.slots[&name].open.clone();
-            let is_hint =
-                matches!(name, FileName::Log(_, LogFile::Index(_) | LogFile::TimeIndex(_)));
-            if is_hint || !open.unsynced.load(Ordering::SeqCst) {
+            if is_hint(&name) || !open.unsynced.load(Ordering::SeqCst) {
                 let gone = table.remove(&name);
                 drop(table);
                 drop((gone, open));
@@ -466,6 +470,11 @@ impl Table {
             })
             .cloned()
     }
+}
+
+/// Whether it is an offset or time index.
+pub(crate) fn is_hint(name: &FileName) -> bool {
+    matches!(name, FileName::Log(_, LogFile::Index(_) | LogFile::TimeIndex(_)))
 }
 
 /// Path of a directory relative to the data directory. Refuses names that would lead out of it.

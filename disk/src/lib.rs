@@ -4,10 +4,10 @@
 //! and keeps the promises written at the head of `sordini_log::disk`. It adds none of its own
 //! wisdom but this:
 //!
-//! - **Threads.** One for the journal, one for everything else that writes, one that deletes, a few
-//!   that sync segments, a few that read. A hop to a thread and back costs about 40 us here, half a
-//!   sync. So when the loop has nothing else to do it says `idle`, and a small journal write then
-//!   runs on the loop's own thread.
+//! - **Threads.** One for the journal, one for long paced writes, one for everything else that
+//!   writes, one that deletes, a few that sync segments, a few that read. A hop to a thread and
+//!   back costs about 40 us here, half a sync. So when the loop has nothing else to do it says
+//!   `idle`, and a small journal write then runs on the loop's own thread.
 //! - **Segments past the page cache.** A run of more than 64 KiB, or of 16 KiB if it is synced at once, is copied into aligned memory and written direct, but for
 //!   the part of a block at either end; in a benchmark that moved three times the bytes, since
 //!   the kernel neither finds pages for them nor throws them out again. Shorter runs go through the page cache,
@@ -25,6 +25,7 @@
 //! Completions wait in a queue; [`RealDisk::completions`] drains it, and `wake` is called when it
 //! stops being empty, from whichever thread that happens on.
 
+mod background;
 mod checked;
 mod data_directory;
 mod directories;
@@ -129,7 +130,10 @@ pub type CommitTimer = Box<dyn Fn(Duration, Duration) + Send + Sync>;
 struct Shared {
     files: Files,
     journal: Queue<DiskOp>,
+    /// What the journal has written so far.
+    journal_bytes: AtomicU64,
     store: Queue<DiskOp>,
+    background: Queue<DiskOp>,
     syncs: Queue<SyncJob>,
     /// Whether the last of them was slow.
     slow_sync: AtomicBool,
@@ -170,7 +174,9 @@ impl RealDisk {
         let shared = Arc::new(Shared {
             files: Files::new(root, open_max, options.direct),
             journal: Queue::new(),
+            journal_bytes: AtomicU64::new(0),
             store: Queue::new(),
+            background: Queue::new(),
             syncs: Queue::new(),
             slow_sync: AtomicBool::new(false),
             removals: Removals::new(held_max),
@@ -247,6 +253,7 @@ impl RealDisk {
     fn spawn_all(&mut self, read_threads: usize) -> std::io::Result<()> {
         self.spawn("disk-journal", Shared::journal_thread)?;
         self.spawn("disk-store", Shared::store_thread)?;
+        self.spawn("disk-background", Shared::background_thread)?;
         self.spawn("disk-remove", Shared::remove_thread)?;
         (0..SYNC_THREADS).try_for_each(|_| self.spawn("disk-sync", Shared::sync_thread))?;
         (0..read_threads).try_for_each(|_| self.spawn("disk-read", Shared::read_thread))
@@ -382,6 +389,7 @@ impl Shared {
         let OpKind::Write { file, at, data, sync } = op.kind else {
             unreachable!("only writes go to the journal's lane");
         };
+        self.journal_bytes.fetch_add(data.len(), Ordering::Relaxed);
         let begun = Instant::now();
         let result = store::write_unsynced(&self.files, &file, at, &data).and_then(|open| {
             if sync {

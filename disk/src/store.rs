@@ -3,7 +3,7 @@
 
 use crate::directories::{make_dir, rename_dir};
 use crate::error::{failed, lost, refused};
-use crate::files::{Files, Missing, Open};
+use crate::files::{Files, Missing, Open, is_hint};
 use crate::remove::{Removals, Started};
 use crate::transfer::{self, STAGED_BYTES_MIN};
 use crate::{links, os};
@@ -63,8 +63,8 @@ impl SyncJob {
 pub(crate) enum Ran {
     /// It is over.
     Over(Done, DiskResult),
-    /// It goes on in the removals, which will answer.
-    Removing,
+    /// It goes on in another thread, which will answer.
+    Elsewhere,
     /// It goes on beside the lane.
     Syncing(SyncJob),
 }
@@ -86,7 +86,10 @@ pub(crate) fn run(files: &Files, removals: &Removals, op: DiskOp) -> Ran {
         };
     }
     let result = match kind {
-        OpKind::Create { file, len } => create(files, &file, len),
+        OpKind::Create { file, len } => create(files, &file, len, |_| ()),
+        OpKind::Write { file, data, sync: false, .. } if is_hint(&file) && data.is_empty() => {
+            files.touch(&file)
+        }
         OpKind::Write { file, at, data, sync } => write(files, &file, at, &data, sync),
         OpKind::Sync { .. } => unreachable!("it goes on beside the lane"),
         OpKind::Truncate { file, len } => truncate(files, &file, len),
@@ -97,7 +100,7 @@ pub(crate) fn run(files: &Files, removals: &Removals, op: DiskOp) -> Ran {
         OpKind::MakeDir { dir } => make_dir(files, &dir),
         OpKind::SyncDir { dir } => sync_dir(files, &dir),
         OpKind::RemoveDir { dir } => match removals.remove_dir(files, &dir, done) {
-            Ok(Started::UnderWay) => return Ran::Removing,
+            Ok(Started::UnderWay) => return Ran::Elsewhere,
             Ok(Started::Gone) => Ok(()),
             Err(error) => Err(error),
         },
@@ -197,7 +200,13 @@ fn staged(open: &Open, at: u64, data: &Data) -> Option<Result<(), Errno>> {
     Some(transfer::write_staged(&open.file, bypass, at, slices)).filter(|r| *r != Err(Errno::INVAL))
 }
 
-fn create(files: &Files, name: &FileName, len: u64) -> Result<(), DiskError> {
+/// `wrote` is told the size of each write.
+pub(crate) fn create(
+    files: &Files,
+    name: &FileName,
+    len: u64,
+    wrote: impl FnMut(u64),
+) -> Result<(), DiskError> {
     let fail = |errno| failed(&format!("allocate {len} bytes for"), &name.path(), errno);
     #[allow(clippy::unnecessary_cast)] // the type depends on the platform
     let links = statat(files.root(), name.path(), AtFlags::empty()).map(|s| s.st_nlink as u64);
@@ -213,7 +222,7 @@ fn create(files: &Files, name: &FileName, len: u64) -> Result<(), DiskError> {
         // change of metadata.
         os::allocate(&open.file, len).map_err(fail)?;
     }
-    transfer::write_zeroes(&open.file, len, open.direct).map_err(fail)?;
+    transfer::write_zeroes(&open.file, len, open.direct, wrote).map_err(fail)?;
     open.sync().map_err(|errno| failed("sync", &name.path(), errno))
 }
 

@@ -4,6 +4,7 @@
 //! their completions and syncs are collected: the loop is woken once, and the syncs begin when all
 //! their data are on the way to the device.
 
+use crate::background::is_background;
 use crate::store::{self, CACHED_WRITE_BYTES_MAX, Ran, SyncJob};
 use crate::{FAST_SYNC_THREADS, SYNC_THREADS, Shared};
 use sordini_log::disk::{Completion, DirName, DiskOk, OpKind};
@@ -34,6 +35,10 @@ impl Shared {
             }
             let ran = match is_repeated {
                 true => Ran::Over(op.done, Ok(DiskOk::Unit)),
+                false if is_background(&op) => {
+                    self.background.append(std::iter::once(op));
+                    Ran::Elsewhere
+                }
                 false => store::run(&self.files, &self.removals, op),
             };
             let is_last = self.store.len() == 0;
@@ -42,7 +47,7 @@ impl Shared {
                 Ran::Over(done, result) => {
                     collected.completions.push(self.completion(done, result));
                 }
-                Ran::Removing => {}
+                Ran::Elsewhere => {}
                 Ran::Syncing(job) if job.is_urgent() => self.start_sync(job),
                 Ran::Syncing(job) => collected.syncs.push(job),
             }
@@ -51,6 +56,7 @@ impl Shared {
             }
             self.store.finish();
         }
+        self.background.close();
         self.syncs.close();
         self.removals.close();
     }

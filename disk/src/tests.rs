@@ -479,7 +479,7 @@ fn the_store_lane_leaves_deletions_to_their_thread() {
     let removals = Removals::new(4);
 
     let op = DiskOp { kind: OpKind::RemoveDir { dir }, done: Done::Ticket(7) };
-    assert!(matches!(store::run(&files, &removals, op), store::Ran::Removing));
+    assert!(matches!(store::run(&files, &removals, op), store::Ran::Elsewhere));
     assert!(file.exists());
 
     removals.run(&files, |done, result| {
@@ -585,4 +585,19 @@ fn a_file_that_is_being_read_or_is_a_symbolic_link_is_not_recycled() {
     }
     assert_eq!(transfer::read(&held.file, 0, 99, false).unwrap(), "being read");
     assert_eq!(std::fs::read(elsewhere).unwrap(), b"moved away");
+}
+
+#[test]
+fn a_long_checkpoint_is_written_whole() {
+    let mut rig = Rig::new(Options::default());
+    rig.ok(OpKind::MakeDir { dir: DirName::Checkpoint });
+    let slices = [256 << 10, 0, 5, 700_000, 90_000]
+        .map(|len: usize| (0..len).map(|n| (n % 251) as u8).collect::<Bytes>());
+    let data = Data::Slices(slices.iter().cloned().collect());
+    let kind = OpKind::Write { file: FileName::CheckpointNext, at: 0, data, sync: true };
+    let done = Done::Checkpoint { number: 1, step: sordini_log::disk::CheckpointStep::Written };
+    rig.disk.submit(&mut vec![DiskOp { kind, done }], false);
+    assert_eq!(rig.wait(1)[0].result, Ok(DiskOk::Unit));
+    let written = std::fs::read(rig.dir.path().join("checkpoint/next")).expect("a file");
+    assert!(written == slices.concat());
 }

@@ -82,14 +82,21 @@ fn write_gathered<'a>(
 /// Zeroes written at once. The journal grows under load, and its syncs wait behind these writes.
 const ZEROES_BYTES: usize = 128 << 10;
 
-/// Writes `len` zeroes from the start of `file`, whose length becomes at least that.
-pub(crate) fn write_zeroes(file: &File, len: u64, direct: bool) -> Result<(), Errno> {
+/// Writes `len` zeroes from the start of `file`, whose length becomes at least that. `wrote` is
+/// told the size of each write.
+pub(crate) fn write_zeroes(
+    file: &File,
+    len: u64,
+    direct: bool,
+    mut wrote: impl FnMut(u64),
+) -> Result<(), Errno> {
     // Contiguous, since a device takes a list of single pages at half the rate.
     let blocks = vec![Block::default(); ZEROES_BYTES / BLOCK_BYTES];
     let (zeroes, grain) = (blocks.as_bytes(), if direct { BLOCK_BYTES } else { 1 });
     let whole = len - len % BLOCK_BYTES as u64;
     for at in (0..whole).step_by(ZEROES_BYTES) {
         write_all(file, at, &zeroes[..ZEROES_BYTES.min((whole - at) as usize)], grain)?;
+        wrote(ZEROES_BYTES as u64);
     }
     write_all(file, whole, &zeroes[..(len - whole) as usize], 1)
 }

@@ -12,6 +12,8 @@
 //!   [`OpKind::Sync`], and an [`OpKind::Write`] with `sync` to a segment, or of no bytes to an
 //!   index, for several files synced at the same time cost little more than one.
 //!   They know their file when they begin, whatever becomes of its name.
+//!   The [`OpKind::Create`] of a [`Done::JournalFile`] and the write of a [`Done::Checkpoint`] may
+//!   be overtaken too: nothing else is submitted for their files until they are answered.
 //! - `Ok` for a [`OpKind::Sync`], or for a [`OpKind::Write`] with `sync`, means: every byte of that file
 //!   written before is durable. Nothing else makes data durable. [`OpKind::SyncDir`] makes the names in
 //!   that directory durable; a file's own sync need not.
