@@ -582,6 +582,21 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "any batching that reorders writes and syncs",
     },
     Mutant {
+        id: "M03",
+        change: "waves have their full size while appends go on",
+        known_from: "Sordini's latency with 3,000 busy partitions",
+    },
+    Mutant {
+        id: "M04",
+        change: "a crowd of logs waits for its checkpoint until the backlog is full",
+        known_from: "Sordini's latency with 3,000 busy partitions",
+    },
+    Mutant {
+        id: "M05",
+        change: "waves keep their pauses however fast the journal fills",
+        known_from: "any fixed limit on the rate of checkpoints",
+    },
+    Mutant {
         id: "N01",
         change: "response order depends on hash map iteration",
         known_from: "Rust's own maps, and Go's",

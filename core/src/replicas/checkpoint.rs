@@ -7,6 +7,7 @@ use bytes::Bytes;
 use sordini_btree::BTreeSet;
 use sordini_log::checkpoint::{Chunk, ChunkCache};
 use sordini_log::format::section;
+use sordini_log::storage::Urgency;
 use sordini_log::{LogId, Room, Section, Storage};
 
 /// The request for the next checkpoint, and what the last one has encoded of the partitions.
@@ -35,8 +36,11 @@ impl Checkpoints {
         !is_saving || storage.room() == Room::ReadOnly
     }
 
-    /// Takes the request, if a checkpoint can begin now.
-    pub(super) fn take_due(&mut self, storage: &Storage) -> bool {
+    /// Takes the request, if a checkpoint can begin now. Otherwise hurries the one in its way.
+    pub(super) fn take_due(&mut self, storage: &mut Storage) -> bool {
+        if self.is_requested {
+            storage.hurry_checkpoint(Urgency::Awaited);
+        }
         let is_due = self.is_requested && !storage.is_checkpointing();
         self.is_requested &= !is_due;
         is_due

@@ -6,6 +6,7 @@ use crate::peers::Peers;
 use crate::peers::frame::Frame;
 use crate::seam::Fact;
 use crate::waits::Waits;
+use sordini_log::storage::Urgency;
 use sordini_log::{LogId, Note, Offset, Room};
 use sordini_marks::Mark;
 use sordini_mutant::mutant;
@@ -82,6 +83,7 @@ impl Replicas {
     /// A repair cannot go on before the next checkpoint is durable.
     pub(crate) fn wait_for_checkpoint(&mut self) {
         self.checkpoints.request_if(!self.store.storage.is_checkpointing());
+        self.store.storage.hurry_checkpoint(Urgency::Awaited);
         self.health.wait_for_checkpoint();
     }
 
@@ -122,11 +124,14 @@ impl Replicas {
         if local.stage == Stage::Draining {
             self.store.storage.stop_recycling(ctx.now, ctx.disk);
         }
-        if self.checkpoints.take_due(&self.store.storage) {
+        if self.checkpoints.take_due(&mut self.store.storage) {
             let mut chunks = self.metadata.checkpoint(&local.limits);
             self.checkpoints.encode(&mut self.partitions, &mut chunks);
             chunks.push(self.unclaimed.chunk(&self.partitions, &self.store.storage));
             self.store.storage.checkpoint_encoded(ctx.now, chunks, ctx.disk);
+        }
+        if local.stage == Stage::Draining {
+            self.store.storage.hurry_checkpoint(Urgency::Immediate);
         }
         // What no response waits for must also reach the disk soon.
         let awaited = mutant!(B22, true, {

@@ -86,6 +86,11 @@ impl Checkpointing {
         !matches!(self.stage, Stage::Idle)
     }
 
+    /// Whether the storage has asked for the next one itself.
+    pub fn has_asked(&self) -> bool {
+        self.asked
+    }
+
     /// Whether one of its operations is under way.
     pub fn writes(&self) -> bool {
         matches!(self.stage, Stage::Writing { busy: true, .. })
@@ -93,12 +98,12 @@ impl Checkpointing {
 
     /// Whether the owner must be asked for one: two thirds of the journal are used, or there is no
     /// room in it, and a checkpoint would free some of it. It never frees the file that is being
-    /// written, which may be more than that of a small ring.
-    pub fn asks(&mut self, journal: &Journal) -> bool {
+    /// written, which may be more than that of a small ring. `is_early` waives the two thirds.
+    pub fn asks(&mut self, journal: &Journal, is_early: bool) -> bool {
         let used = journal.used() * 3 > journal.size() * 2;
         // In a small ring what is lost at the ends of files may be more than a third.
         let full = journal.room() == 0;
-        let due = (used || full) && journal.holds_full_files();
+        let due = (used || full || is_early) && journal.holds_full_files();
         let asks = due && !self.asked && !self.is_under_way();
         self.asked |= asks;
         asks

@@ -6,7 +6,7 @@
 //! [`super::write`].
 
 use super::remove::{Outcome, Progress};
-use super::{After, Note, Storage};
+use super::{After, Note, Storage, Urgency};
 use crate::disk::{
     CheckpointStep, Completion, DiskErrorKind, DiskOk, DiskOp, DiskResult, Done, RemovalStep,
     SweepStep,
@@ -46,7 +46,8 @@ impl Storage {
         if self.is_serving() {
             self.pump(now, out);
             self.assess(now, notes);
-            if self.checkpointing.asks(&self.journal) {
+            let is_early = self.wants_early_checkpoint(now);
+            if self.checkpointing.asks(&self.journal, is_early) {
                 notes.push(Note::CheckpointWanted);
             }
         }
@@ -143,6 +144,7 @@ impl Storage {
         }
         self.adopt_cleaned(now, number, notes);
         self.journal.recycle(taken.from);
+        self.writes.waves.urgency = Urgency::Background;
         notes.push(Note::CheckpointDone);
     }
 

@@ -45,6 +45,7 @@ pub use crate::config::{RecycleConfig, StorageConfig};
 pub use crate::time_read::{Latest, TimeQuery};
 pub use holdings::{Holdings, Levels};
 pub use pins::PINNED_MS_MAX;
+pub use waves::Urgency;
 
 pub use notes::{Lookup, Note, Read, Recovered, RecoveredLog, Replay, Replayed, Room};
 
@@ -389,6 +390,7 @@ impl Storage {
             self.tell_all(*log);
         }
         self.thin_indexes();
+        self.writes.waves.begin_checkpoint(now.mono, !self.checkpointing.has_asked());
         let Storage { boot, journal, logs, removals, .. } = self;
         let lent = checkpointing::Lent { boot: *boot, journal, logs, removals };
         let behind = self.checkpointing.take(sections, lent);

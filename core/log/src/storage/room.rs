@@ -111,7 +111,7 @@ impl Storage {
 
     /// How far segments may be behind. Less and less as the ring fills up: a checkpoint that would
     /// empty it waits for what they are behind.
-    fn backlog_bytes_max(&self) -> u64 {
+    pub(super) fn backlog_bytes_max(&self) -> u64 {
         let most = self.config.backlog_bytes_max;
         let free = self.journal.size().saturating_sub(self.journal.used());
         most.min(most / 3 + free / 2)

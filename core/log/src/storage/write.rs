@@ -33,7 +33,7 @@ use std::collections::VecDeque;
 const PAUSE_NS: u64 = 4_000_000;
 
 /// In a crowd, a log lingers up to so many more times `write_linger_ms`.
-const CROWDED_LINGERS: u64 = 60;
+pub(super) const CROWDED_LINGERS: u64 = 60;
 
 /// The queues of logs that want to be written.
 #[derive(Clone, Debug, Default)]
@@ -69,6 +69,11 @@ impl Writes {
     /// Whether so many logs wait that none should be written for a few bytes.
     pub fn is_crowded(&self, config: &StorageConfig) -> bool {
         (self.lingering + self.waves.queued()) as u64 > config.crowded_logs
+    }
+
+    /// How many logs linger, and a time before which none of them was due.
+    pub fn lingering(&self) -> (usize, Option<Mono>) {
+        (self.lingering, self.dirty.front().map(|(due, _)| *due))
     }
 
     /// When a lingering log is written that would be `due` without a crowd.

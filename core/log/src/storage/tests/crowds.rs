@@ -152,12 +152,29 @@ fn new_logs_get_their_directories_in_waves_that_pause_for_the_journal() {
     rig.append(LogId(1), 1, 10);
     let ops = run(&mut rig);
     let count = |is: fn(&OpKind) -> bool| ops.iter().filter(|op| is(op)).count();
-    assert_eq!(count(|op| matches!(op, OpKind::MakeDir { .. })), 8);
+    assert_eq!(count(|op| matches!(op, OpKind::MakeDir { .. })), 2);
     assert_eq!(
         count(|op| matches!(op, OpKind::Sync { file: FileName::Log(_, LogFile::Metadata) })),
-        8
+        2
     );
     assert!(ops.is_sorted_by_key(is_sync));
     assert!(matches!(ops.last(), Some(OpKind::SyncDir { dir: DirName::Root })));
-    assert_eq!(rig.storage.wave_due(), Some(rig.now.mono.after_ms(1)));
+    assert_eq!(rig.storage.wave_due(), Some(Mono(rig.now.mono.0 + 500_000)));
+}
+
+#[test]
+fn a_checkpoint_beside_appends_has_small_waves_unless_the_node_stops() {
+    for (urgency, expected) in [(Urgency::Awaited, 2), (Urgency::Immediate, 8)] {
+        let mut rig = crowd(0);
+        trickle(&mut rig, 15);
+        rig.append(LogId(1), 1, 10);
+        run(&mut rig);
+        rig.checkpoint();
+        rig.storage.hurry_checkpoint(urgency);
+        // Their index entries must not cost two more files each.
+        let ops = trickle(&mut rig, 1);
+        assert!(!rig.storage.is_checkpointing());
+        let longest = ops.chunk_by(|a, b| is_sync(a) == is_sync(b)).map(<[_]>::len).max();
+        assert_eq!((longest, ops.len() as u64), (Some(expected), 2 * LOGS));
+    }
 }
