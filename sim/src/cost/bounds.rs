@@ -121,6 +121,10 @@ bounds! {
     RemoteCache "memory of the store's cache",
     Rule::Always("remote_cache_bytes, twice the largest download, and 32 KiB"),
     "a block that is larger than the cache gets all of it, and eight footers always stay";
+
+    JournalWait "a commit batch's wait for the volume",
+    Rule::Always("microseconds: the scenario's journal_wait, if it has one"),
+    "background work is spread out, so that it leaves the journal its share of the disk";
 }
 
 impl Rule {

@@ -6,7 +6,8 @@ use super::draft::{Draft, Keys, keys, own, set};
 use super::shape::Shape;
 use super::{BadInput, Params};
 use crate::chance::{Chance, Entity, Purpose};
-use crate::platter::FileSystem;
+use crate::heap::Nanos;
+use crate::platter::{FileSystem, Quota};
 
 /// The faults that are drawn here, and not with the others.
 pub(super) const DRAWN_HERE: &[&str] =
@@ -19,6 +20,10 @@ pub struct FileSystems {
     pub case_insensitive_nodes: u32,
     /// See [`FileSystem::reclaims`].
     pub reclaims: bool,
+    /// The limits of each node's volume.
+    pub quota: Quota,
+    /// How long a commit batch may wait for that quota, after the first quarter of the span.
+    pub journal_wait: Option<Nanos>,
 }
 
 impl FileSystems {
@@ -32,13 +37,17 @@ impl FileSystems {
         let Some(table) = root.table("disk")? else { return Ok(FileSystems::default()) };
         let nodes = table.number("case_insensitive_nodes", 0..17)?.unwrap_or(0);
         let reclaims = table.flag("reclaims")?.unwrap_or(false);
+        let mut quota = Quota::default();
+        quota.operations = table.number("operations_per_s", 10..1 << 30)?.unwrap_or(0);
+        quota.bytes = table.number("bytes_per_s", 1 << 16..1 << 40)?.unwrap_or(0);
+        let journal_wait = table.time("journal_wait")?;
         table.finish()?;
-        Ok(FileSystems { case_insensitive_nodes: nodes as u32, reclaims })
+        Ok(FileSystems { case_insensitive_nodes: nodes as u32, reclaims, quota, journal_wait })
     }
 }
 
 /// A third of the runs get some of: names that ignore case, topic names at their limits, other
-/// programs' files, failing clean-ups, no inodes, and a small disk.
+/// programs' files, failing clean-ups, no inodes, a small disk, and a cloud volume.
 pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
     let chance = &mut Chance::of(seed, Entity::World, Purpose::FileSystem);
     if !chance.odds(1, 3) {
@@ -64,5 +73,9 @@ pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
         let own = keys!(left = chance.pick(&[100_000, 400_000, 2_000_000]));
         let mend = format!("{}ms..{}ms", span_s * 300, span_s * 600);
         draft.fault("disk_full", 1, (0, 1), &mend, own);
+    }
+    if chance.odds(1, 3) {
+        let (operations, mib) = *chance.pick(&[(3000_u64, 125_u64), (3000, 30), (16_000, 125)]);
+        set!(draft.disk, operations_per_s = operations, bytes_per_s = mib << 20);
     }
 }

@@ -216,6 +216,15 @@ impl World {
         }
     }
 
+    /// A commit batch waits behind other operations. The ring grows at first, which is not judged.
+    pub(super) fn count_journal_wait(&mut self, node: u32, wait: Nanos) {
+        let is_steady = (self.scenario.span / 4..self.scenario.span).contains(&self.now);
+        if let Some(allowed) = self.scenario.disk.journal_wait.filter(|_| is_steady) {
+            let scene = Scene { at: self.now, node: Some(node), log: None };
+            self.meter.observe(Measure::JournalWait, wait / 1000, allowed / 1000, scene);
+        }
+    }
+
     /// A disk has completed an operation.
     pub(super) fn count_disk(&mut self, node: u32, transfer: Transfer, result: &DiskResult) {
         let totals = &mut self.meter.totals;

@@ -6,17 +6,20 @@ use super::{World, WorldEvent};
 use crate::heap::{MS, Nanos};
 use crate::platter::{Damaged, classify};
 use sordini_core::seam::{Done, Event};
-use sordini_log::disk::{DiskOp, Lane, OpKind};
+use sordini_log::disk::{DiskOk, DiskOp, Lane, OpKind};
 
 /// Overlapping strikes of a slow disk add up. One that is slower than this is stuck, which is another fault: what it has begun would
 /// last for minutes after it is ordinary again.
 const SLOWEST: Nanos = 5000 * MS;
+/// A volume with a longer queue is a slow disk.
+const SATURATED: Nanos = 50 * MS;
 
 impl World {
     /// Operations of a lane get under way as far as its order allows.
     pub(super) fn start_disk(&mut self, id: u32, lane: Lane) {
         let node = &mut self.nodes[id as usize];
         let wanted = node.platter.ready_in(lane) as u32;
+        let mut wait = 0;
         while node.working[lane as usize] < wanted {
             node.working[lane as usize] += 1;
             let mean = match lane {
@@ -24,12 +27,16 @@ impl World {
                 _ => self.scenario.pace.disk,
             };
             let mean = mean.saturating_mul(node.disk_factor).min(SLOWEST.max(mean));
-            let lasts = mean / 2 + node.disk.exponential(mean / 2);
-            if node.disk_factor > 1 {
+            wait = node.platter.volume.admit(self.scenario.disk.quota, self.now);
+            let lasts = wait + mean / 2 + node.disk.exponential(mean / 2);
+            if node.disk_factor > 1 || wait > SATURATED {
                 node.slow_until = node.slow_until.max(self.now + lasts);
             }
             let what = WorldEvent::Disk { node: id, life: node.life, lane };
             self.heap.push(self.now + lasts, what);
+        }
+        if lane == Lane::Journal {
+            self.count_journal_wait(id, wait);
         }
     }
 
@@ -67,7 +74,18 @@ impl World {
         let op = self.story.is_some().then(told).unwrap_or_default();
         let peeked = node.platter.peek_in(lane, choice);
         let transfer = peeked.map_or(Transfer::Nothing, |op| Transfer::of(&op.kind));
+        let written = match peeked.map(|op| &op.kind) {
+            Some(OpKind::Write { data, .. }) => data.len(),
+            Some(OpKind::Create { len, .. }) => *len,
+            _ => 0,
+        };
         let Some(completion) = node.platter.step_lane(lane, choice) else { return };
+        let moved = match &completion.result {
+            Ok(DiskOk::Bytes(read)) => read.len() as u64,
+            Ok(_) => written,
+            Err(_) => 0,
+        };
+        node.platter.volume.charge(self.scenario.disk.quota, self.now, moved);
         self.count_disk(id, transfer, &completion.result);
         let kind = if durable && completion.result.is_ok() { Kind::Sync } else { Kind::Disk };
         self.tell_as(kind, Actor::Node(id), || {

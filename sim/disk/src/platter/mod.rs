@@ -19,12 +19,14 @@ mod open_files;
 mod outside;
 mod perform;
 mod removal;
+mod volume;
 
 pub use corruption::{Damaged, Harmed, Shown, Spot};
 pub use fates::{Fates, Tail};
 pub use faults::{Fault, Harm, NOBODY, Role, Verb, classify};
 pub use image::{Base, SECTOR_BYTES};
 pub use names::NodeId;
+pub use volume::{Quota, Volume};
 
 use crate::digest::Digest;
 use bytes::Bytes;
@@ -136,6 +138,8 @@ pub struct Platter {
     pub capacity: u64,
     /// What happened so far.
     pub counts: Counts,
+    /// The device's queue, for a caller that keeps time.
+    pub volume: Volume,
 }
 
 impl Default for Platter {
@@ -161,6 +165,7 @@ impl Default for Platter {
             outside: Outside::default(),
             capacity: u64::MAX,
             counts: Counts::default(),
+            volume: Volume::default(),
         }
     }
 }
