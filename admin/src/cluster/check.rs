@@ -80,6 +80,8 @@ fn wait(args: &CheckArgs) -> Result<Issues> {
                 found.problems[0].message.clone()
             }
             Err(error) if !is_over && sordini_client::is_disconnected(error) => error.to_string(),
+            // A script may stop the node after any exit, so a check that cannot tell goes on.
+            Err(error) if !is_over && args.can_stop.is_some() => error.to_string(),
             _ => return found,
         };
         if !std::mem::replace(&mut is_announced, true) {
@@ -97,11 +99,13 @@ fn check(args: &CheckArgs) -> Result<Issues> {
     let is_in_doubt = survey.controller.is_some() && !survey.counts_hidden_topics;
     let doubt = is_in_doubt.then(|| Issue::new("hidden_topics", visibility::UNKNOWN.into()));
     if let Some(target) = &args.can_stop {
-        let problems = rules::stop(&survey, &target.nodes(&survey)?, args.allow_unavoidable);
+        let mut problems = rules::stop(&survey, &target.nodes(&survey)?, args.allow_unavoidable);
         let mut warnings = Vec::from_iter(doubt);
         if !is_current && problems.is_empty() {
             let message = format!("the controller has not confirmed the view of {}", survey.source);
-            warnings.push(Issue::new("unconfirmed", message));
+            // Kafka's controller need not be a broker, and then can never be asked.
+            let issues = if survey.counts_hidden_topics { &mut problems } else { &mut warnings };
+            issues.push(Issue::new("unconfirmed", message));
         }
         return Ok(Issues { problems, warnings });
     }
