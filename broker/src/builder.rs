@@ -131,7 +131,8 @@ impl Builder {
         self
     }
 
-    /// Makes SIGTERM and SIGINT shut the broker down. By default it installs no signal handlers.
+    /// Makes SIGTERM and SIGINT shut the broker down, and SIGHUP reload its certificates and
+    /// secrets. By default it installs no signal handlers.
     pub fn handle_signals(self) -> Builder {
         Builder { handles_signals: true, ..self }
     }

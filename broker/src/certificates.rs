@@ -1,31 +1,36 @@
 //! The certificates of TLS listeners, reloaded while the broker runs.
-//!
-//! A thread polls the files every second, following symlinks, because Kubernetes swaps a link to
-//! their directory. Open connections are not affected.
+//! Open connections are not affected.
 
 use crate::config::listeners::Listener;
-use anyhow::{Context, Result};
+use crate::config::renewable::{Group, Renewable};
+use crate::reload::Reloader;
+use anyhow::{Context, Result, ensure};
 use rustls::{ClientConfig, ServerConfig};
 use sordini_client::tls::{self, PeerHosts, ServerSettings};
 use sordini_core::config::listener::{own_key, tls_setting};
 use sordini_core::seam::ListenerId;
 use sordini_net::{ClientTls, ServerTls};
 use std::collections::BTreeMap;
-use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The listener name of the peer port in configuration keys.
 pub const PEERS: &str = "PEERS";
 /// The listener name of the HTTP port in configuration keys.
 pub const HTTP: &str = "HTTP";
-/// How often the files are polled.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A warning is logged once when a certificate expires within this many days.
 const WARNING_DAYS: i64 = 14;
+const KEYSTORE: &str = "ssl.keystore.location";
+const CHAIN: &str = "ssl.keystore.certificate.chain";
+const CHAIN_FILE: &str = "ssl.keystore.certificate.location";
+const KEY: &str = "ssl.keystore.key";
+const KEY_FILE: &str = "ssl.keystore.key.location";
+/// The alternative keys for a listener's certificate.
+pub const KEYSTORES: [&str; 3] = [KEYSTORE, CHAIN, CHAIN_FILE];
 /// Keys that name files.
-const FILES: [&str; 2] = ["ssl.keystore.location", "ssl.truststore.location"];
+const FILES: [&str; 4] = [KEYSTORE, CHAIN_FILE, KEY_FILE, "ssl.truststore.location"];
 
 /// How the peer port is secured.
 #[derive(Clone)]
@@ -44,7 +49,8 @@ struct Certificate {
     /// `None` for the HTTP port.
     id: Option<ListenerId>,
     listener: String,
-    given: BTreeMap<String, String>,
+    /// The keys of the last successful load.
+    given: Mutex<BTreeMap<String, String>>,
     /// Only for the peer port.
     of_peers: Option<PeerTls>,
     tls: ServerTls,
@@ -55,9 +61,6 @@ struct Certificate {
     /// Expiry, in seconds since the Unix epoch.
     until: AtomicI64,
 }
-
-/// Device, inode, size and modification time of each file.
-type Fingerprint = Vec<Option<[i64; 5]>>;
 
 impl Certificates {
     /// Loads the certificates of the listeners, with `peers` that of the peer port, and with
@@ -82,12 +85,13 @@ impl Certificates {
                 None if id.is_none() => "--http-tls uses the broker's ssl.* settings".into(),
                 None => format!("in the settings of the listener {listener}"),
             };
+            let given = with_pem_files(given, listener, of_peers.as_ref()).with_context(place)?;
             let (ServerSettings { config, until }, peers) =
-                load(given, listener, of_peers.as_ref()).with_context(place)?;
+                load(&given, listener, of_peers.as_ref()).with_context(place)?;
             Ok(Certificate {
                 id,
                 listener: listener.to_owned(),
-                given: given.clone(),
+                given: Mutex::new(given),
                 of_peers,
                 tls: ServerTls::new(config),
                 peers: peers.map(ClientTls::new),
@@ -130,7 +134,8 @@ impl Certificates {
         let Some(one) = self.0.iter().find(|one| one.id == Some(listener)) else { return Ok(None) };
         let mut client = one.client.lock().unwrap_or_else(PoisonError::into_inner);
         if client.is_none() {
-            let keys = |key: &str| setting(&one.given, &one.listener, None, key);
+            let given = one.given.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let keys = |key: &str| setting(&given, &one.listener, None, key);
             *client = Some(Arc::new(tls::client(&keys)?));
         }
         Ok(client.clone())
@@ -141,30 +146,68 @@ impl Certificates {
         self.0.iter().map(|one| (&*one.listener, one.days_left()))
     }
 
-    /// Reloads changed files for as long as the certificates are in use.
-    pub(crate) fn watch(self: &Arc<Certificates>) -> Result<()> {
-        if self.0.is_empty() {
-            return Ok(());
-        }
-        let all = Arc::downgrade(self);
-        let mut known: Vec<(Fingerprint, Fingerprint)> =
-            self.0.iter().map(|one| (one.fingerprint(), one.fingerprint())).collect();
-        let mut is_reported = vec![false; self.0.len()];
-        let work = move || {
-            while let Some(all) = all.upgrade() {
-                for ((one, known), is_reported) in
-                    all.0.iter().zip(&mut known).zip(&mut is_reported)
-                {
-                    one.renew(known);
-                    one.warn(is_reported);
+    /// Reloads each certificate when its files change, and warns before it expires.
+    pub(crate) fn watch(
+        self: &Arc<Certificates>,
+        source: &Arc<Renewable>,
+        listeners: &[Listener],
+        reloader: &Arc<Reloader>,
+    ) -> Result<()> {
+        for (n, one) in self.0.iter().enumerate() {
+            let (from, listeners, is_http) = (source.clone(), listeners.to_vec(), one.id.is_none());
+            let read = move || {
+                let given = from.read(Group::Tls)?;
+                anyhow::Ok(if is_http { http_settings(&given, &listeners) } else { given })
+            };
+            let (all, source, current) = (self.clone(), source.clone(), read.clone());
+            let files = move || {
+                let mut files = source.files(Group::Tls);
+                if !files.iter().any(|path| crate::reload::is_stream(path)) {
+                    files.extend(all.0[n].files(&current().unwrap_or_default()));
                 }
-                drop(all);
-                std::thread::sleep(POLL_INTERVAL);
-            }
-        };
-        let thread = std::thread::Builder::new().name("certificates".into()).spawn(work);
-        thread.context("cannot start a thread").map(drop)
+                files
+            };
+            let (all, name) = (self.clone(), format!("the certificate of {}", one.listener));
+            reloader.watch(&name, files, move || all.0[n].renew(&read()?))?;
+            let (all, mut is_reported) = (self.clone(), false);
+            one.warn(&mut is_reported);
+            reloader.repeat(move || all.0[n].warn(&mut is_reported))?;
+        }
+        Ok(())
     }
+}
+
+/// Replaces a listener's separate PEM files by their text. They and the other forms of a keystore
+/// exclude each other, so the form with the most specific prefix counts.
+fn with_pem_files(
+    given: &BTreeMap<String, String>,
+    listener: &str,
+    of_peers: Option<&PeerTls>,
+) -> Result<BTreeMap<String, String>> {
+    let inherited = of_peers.map_or(listener, |peers| &peers.listener);
+    let value = |key: &str| setting(given, listener, of_peers, key).filter(|it| !it.is_empty());
+    let specificity = |key: &str| {
+        value(key).map(|_| [listener, inherited].map(|of| given.contains_key(&own_key(of, key))))
+    };
+    let files = specificity(CHAIN_FILE).max(specificity(KEY_FILE));
+    let others = specificity(KEYSTORE).max(specificity(CHAIN));
+    let mut all = given.clone();
+    if files.is_none() || files < others {
+        return Ok(all);
+    }
+    ensure!(
+        files > others,
+        "{CHAIN_FILE} and {KEY_FILE} replace {KEYSTORE} and {CHAIN}; set one kind"
+    );
+    all.insert(own_key(listener, KEYSTORE), String::new());
+    for (key, of_file) in [(CHAIN, CHAIN_FILE), (KEY, KEY_FILE)] {
+        let path =
+            value(of_file).with_context(|| format!("set both {CHAIN_FILE} and {KEY_FILE}"))?;
+        let text = sordini_client::text::read(Path::new(path)).context(of_file)?;
+        ensure!(text.contains("-----END "), "{of_file}: {path} is not a complete PEM file");
+        all.insert(own_key(listener, key), text);
+    }
+    Ok(all)
 }
 
 /// The keys of the HTTP port. Without a keystore of its own it uses the settings of the first TLS
@@ -173,7 +216,6 @@ fn http_settings(
     given: &BTreeMap<String, String>,
     listeners: &[Listener],
 ) -> BTreeMap<String, String> {
-    const KEYSTORES: [&str; 2] = ["ssl.keystore.location", "ssl.keystore.certificate.chain"];
     let mut all = given.clone();
     all.entry(own_key(HTTP, "ssl.client.auth")).or_insert("none".into());
     let has_own = KEYSTORES.iter().any(|key| given.contains_key(&own_key(HTTP, key)));
@@ -215,52 +257,37 @@ fn setting<'a>(
     own.or_else(|| tls_setting(given, inherited, key))
 }
 
+/// Whole days until a time in seconds since the Unix epoch.
+fn days_until(time: i64) -> i64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    (time - now.as_secs() as i64).div_euclid(24 * 3600)
+}
+
 impl Certificate {
     fn days_left(&self) -> i64 {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        (self.until.load(Ordering::Relaxed) - now.as_secs() as i64).div_euclid(24 * 3600)
+        days_until(self.until.load(Ordering::Relaxed))
     }
 
-    fn fingerprint(&self) -> Fingerprint {
-        let fingerprint = |key| {
-            let path = setting(&self.given, &self.listener, self.of_peers.as_ref(), key)?;
-            let file = std::fs::metadata(path).ok()?;
-            Some([
-                file.dev() as i64,
-                file.ino() as i64,
-                file.size() as i64,
-                file.mtime(),
-                file.mtime_nsec(),
-            ])
-        };
-        FILES.into_iter().map(fingerprint).collect()
+    fn files(&self, given: &BTreeMap<String, String>) -> Vec<PathBuf> {
+        let path = |key| setting(given, &self.listener, self.of_peers.as_ref(), key);
+        FILES.into_iter().filter_map(path).map(PathBuf::from).collect()
     }
 
-    /// Reloads the files if they have changed and were then stable for one poll.
-    fn renew(&self, (used, last): &mut (Fingerprint, Fingerprint)) {
-        let now = self.fingerprint();
-        let is_stable = now == *last;
-        *last = now;
-        if !is_stable || last == used {
-            return;
+    fn renew(&self, given: &BTreeMap<String, String>) -> Result<()> {
+        let (listener, of_peers) = (&self.listener, self.of_peers.as_ref());
+        let given = with_pem_files(given, listener, of_peers)?;
+        let (ServerSettings { config, until }, client) = load(&given, listener, of_peers)?;
+        let days = days_until(until);
+        ensure!(days >= 0 || self.days_left() < 0, "the new certificate has expired");
+        self.tls.renew(config);
+        *self.given.lock().unwrap_or_else(PoisonError::into_inner) = given;
+        *self.client.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        if let Some((peers, client)) = self.peers.as_ref().zip(client) {
+            peers.renew(client);
         }
-        used.clone_from(last);
-        let listener = &self.listener;
-        match load(&self.given, listener, self.of_peers.as_ref()) {
-            Ok((ServerSettings { config, until }, client)) => {
-                self.tls.renew(config);
-                *self.client.lock().unwrap_or_else(PoisonError::into_inner) = None;
-                if let Some((peers, client)) = self.peers.as_ref().zip(client) {
-                    peers.renew(client);
-                }
-                self.until.store(until, Ordering::Relaxed);
-                let days = self.days_left();
-                tracing::info!("{listener}: certificate reloaded; it expires in {days} days");
-            }
-            Err(error) => tracing::error!(
-                "{listener}: cannot reload the certificate, keeping the previous one: {error:#}"
-            ),
-        }
+        self.until.store(until, Ordering::Relaxed);
+        tracing::info!("{listener}: certificate reloaded; it expires in {days} days");
+        Ok(())
     }
 
     fn warn(&self, is_reported: &mut bool) {

@@ -130,6 +130,10 @@ impl Host for DiskHost {
             Fact::PartitionDeleted { log } => tracing::debug!(%log, "partition deleted"),
             Fact::Client { what, .. } => self.rejected(&what),
             Fact::UnknownKey { listener } => self.refetch.request(listener),
+            Fact::StopDelayed(why) => tracing::info!("waiting for the stop lease: {why}"),
+            Fact::StopResumed { is_granted: true } => tracing::info!("stop lease granted"),
+            // A warning has the cause.
+            Fact::StopResumed { is_granted: false } => {}
             Fact::Drained => tracing::debug!("drained"),
             Fact::Leads { log, epoch: Some(epoch) } => {
                 tracing::debug!(%log, epoch, "became leader");

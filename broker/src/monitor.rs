@@ -5,7 +5,9 @@ use crate::certificates::Certificates;
 use crate::in_process::InProcess;
 use crate::inter_broker::InterBroker;
 use crate::readiness::StatusCell;
+use crate::reload::Reloader;
 use crate::report::ReportChannel;
+use crate::secrets::Secrets;
 use crate::server::Setup;
 use crate::users::Users;
 use sordini_client::LocalBroker;
@@ -14,6 +16,7 @@ use sordini_core::config::listener::Protocol;
 use sordini_core::seam::ListenerId;
 use sordini_net::LoopWaker;
 use std::net::{IpAddr, Ipv4Addr};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 /// The address that the connections of services appear to come from. No client can have it.
@@ -36,6 +39,8 @@ pub struct Monitor {
     pub is_secured: bool,
     /// The certificates of its listeners.
     pub certificates: Arc<Certificates>,
+    secrets: Arc<Secrets>,
+    reloader: Arc<Reloader>,
     waker: LoopWaker,
     audit: AuditLog,
 }
@@ -63,6 +68,8 @@ impl Monitor {
             status: setup.status.clone(),
             is_secured: setup.is_secured,
             certificates: setup.certificates.clone(),
+            secrets: setup.secrets.clone(),
+            reloader: setup.reloader.clone(),
             waker: setup.waker.clone(),
             audit: setup.audit.clone(),
         }
@@ -71,6 +78,28 @@ impl Monitor {
     /// The broker's audit log, for what a service decides without a broker.
     pub fn audit(&self) -> &AuditLog {
         &self.audit
+    }
+
+    /// The current value of an `http.*` secret that was `initial` at the start. A value that did
+    /// not come from `key` never changes.
+    pub fn http_secret(&self, key: &str, initial: Option<&str>) -> Option<String> {
+        initial.map(|initial| self.secrets.http(key, initial))
+    }
+
+    /// Calls `reload` on a background thread when one of `files` has changed, and on SIGHUP if the
+    /// broker handles signals. An error is logged with `name`, and counted.
+    pub fn watch_files(
+        &self,
+        name: &str,
+        files: impl Fn() -> Vec<PathBuf> + Send + 'static,
+        reload: impl FnMut() -> anyhow::Result<()> + Send + 'static,
+    ) -> anyhow::Result<()> {
+        self.reloader.watch(name, files, reload)
+    }
+
+    /// The number of certificates and secrets whose last reload has failed.
+    pub fn reload_failures(&self) -> usize {
+        self.reloader.failures()
     }
 
     /// The mirror of which a topic is a read-only copy, as far as this node knows. Blocks.

@@ -7,6 +7,7 @@ use crate::audit::{AuditLog, TopicWriter};
 use crate::builder::Builder;
 use crate::certificates::Certificates;
 use crate::cluster_log::ClusterLog;
+use crate::config::renewable::Renewable;
 use crate::config::{HttpSettings, Membership, Port, Properties, Settings};
 use crate::discovery::{self, Roster};
 use crate::handle::{Ready, wait_until_ready};
@@ -16,7 +17,9 @@ use crate::memory::{MemoryBudget, TieringBudget};
 use crate::monitor::Monitor;
 use crate::readiness::{Gate, Status, StatusCell};
 use crate::recording::RecordingFile;
+use crate::reload::Reloader;
 use crate::report::{ReportChannel, Reporting};
+use crate::secrets::Secrets;
 use crate::sources::{self, CredentialStore, SourceThreads};
 use crate::stages::CommitTimes;
 use crate::startup_signals::StartupSignals;
@@ -71,6 +74,8 @@ pub(crate) struct Setup {
     /// Of the client listeners.
     pub addresses: Vec<SocketAddr>,
     pub certificates: Arc<Certificates>,
+    pub secrets: Arc<Secrets>,
+    pub reloader: Arc<Reloader>,
     started: Instant,
     data: PathBuf,
     /// The result of a discovery, to be stored in the data directory.
@@ -87,6 +92,7 @@ impl Bound {
     /// `listeners` are the configured ports, if the caller has bound them already.
     pub(crate) fn new(mut builder: Builder, listeners: Option<Listeners>) -> Result<Bound> {
         let started = Instant::now();
+        let reloader = Reloader::new(builder.handles_signals)?;
         let waker = LoopWaker::new();
         let signals = match builder.handles_signals {
             true => StartupSignals::watch(waker.clone())?,
@@ -101,6 +107,11 @@ impl Bound {
             tracing::warn!("{key}: {why}");
         }
         let (config, certificates) = settings.verify().map_err(|why| given.locate(why))?;
+        // From here on, since a node may wait long for its peers.
+        let renewable = Renewable::new(&given, &builder, &reloader)?;
+        let secrets = Secrets::watch(&renewable, &config, &waker, &reloader)?;
+        let certificates = Arc::new(certificates);
+        certificates.watch(&renewable, &settings.listen, &reloader)?;
         let store = StoreChoice::new(&given, &settings, &config, &builder.layout.store);
         let store = store.map_err(|why| given.locate(why))?;
         let mut joined = None;
@@ -165,7 +176,9 @@ impl Bound {
             reports: Arc::new(ReportChannel::new(waker.clone())),
             waker,
             addresses,
-            certificates: Arc::new(certificates),
+            certificates,
+            secrets,
+            reloader,
             started,
             data: settings.data,
             status: StatusCell::default(),
@@ -234,7 +247,7 @@ impl Builder {
 impl Setup {
     /// Gives the event loop its object store, if tiered storage is enabled.
     pub fn open_store(&mut self) -> Result<()> {
-        self.options.store = self.store.as_ref().map(StoreChoice::open).transpose()?;
+        self.options.store = self.store.as_ref().map(|it| it.open(&self.reloader)).transpose()?;
         Ok(())
     }
 
@@ -363,7 +376,6 @@ impl Server {
         host.sources = Some(SourceThreads::new(credentials, connections_max, endpoints));
         let (gate, log) = (setup.gate(on_ready), ClusterLog::new(setup.options.peers.clone()));
         host.refetch = jwks::follow(&setup.config, &setup.waker)?;
-        setup.certificates.watch()?;
         let _polling = checkpoint_request::follow(&setup.data, &setup.waker)?;
         let machine = setup.machine_setup(seed()?);
         let audit = TopicWriter::start(&setup)?;
@@ -472,7 +484,7 @@ fn warn_of_open_ports(
 }
 
 /// A random seed.
-fn seed() -> Result<[u8; 32]> {
+pub(crate) fn seed() -> Result<[u8; 32]> {
     let mut seed = [0; 32];
     let mut source = File::open("/dev/urandom").context("cannot open /dev/urandom")?;
     source.read_exact(&mut seed).context("cannot read /dev/urandom")?;

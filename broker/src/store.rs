@@ -13,6 +13,7 @@ mod gate;
 mod probe;
 
 use crate::config::{ConfigError, Membership, Properties, Settings, StoreReport};
+use crate::reload::Reloader;
 use anyhow::{Context, Result, ensure};
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::remote::RemoteSettings;
@@ -113,12 +114,12 @@ impl StoreChoice {
         chosen.map_err(|error| ConfigError { key: key.into(), error: error.context(key) })
     }
 
-    pub fn open(&self) -> Result<Arc<dyn ObjectStore>> {
+    pub fn open(&self, reloader: &Arc<Reloader>) -> Result<Arc<dyn ObjectStore>> {
         tracing::info!(url = self.url, read_only = self.remote.is_read_only, "tiered storage");
         for (key, why) in &self.warnings {
             tracing::warn!("{key}: {why}");
         }
-        adapter::open(&self.url, &self.remote).context(URL)
+        adapter::open(&self.url, &self.remote, reloader).context(URL)
     }
 
     /// Tries each kind of request that the broker will send.

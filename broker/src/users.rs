@@ -9,6 +9,7 @@ use crate::certificates::{Certificates, HTTP};
 use crate::in_process::InProcess;
 use crate::inter_broker::InterBroker;
 use crate::report::ReportChannel;
+use crate::secrets::Secrets;
 use crate::server::Setup;
 use anyhow::{Context, Result};
 use sordini_client::{AuthenticationFailed, Cluster, Connection, LocalBroker};
@@ -36,8 +37,7 @@ const NO_BEARER: &str = "no listener has OAUTHBEARER in sasl.enabled.mechanisms"
 pub struct Users {
     /// Each listener with each of its mechanisms, in the order of the configuration.
     methods: Vec<(ListenerId, Mechanism)>,
-    /// The SCRAM users of the JAAS configuration.
-    configured: Vec<String>,
+    secrets: Arc<Secrets>,
     node: i32,
     has_remote_nodes: bool,
     inter_broker: Option<InterBroker>,
@@ -62,12 +62,9 @@ pub struct User {
 
 impl Users {
     pub(crate) fn new(setup: &Setup) -> Users {
-        let sasl = setup.config.listeners.iter().filter_map(|listener| listener.sasl.as_ref());
-        let configured = sasl.flat_map(|sasl| sasl.users.keys());
-        let configured = configured.filter(|(mechanism, _)| *mechanism != Mechanism::Plain);
         Users {
             methods: methods(&setup.config, &setup.certificates),
-            configured: configured.map(|(_, name)| name.clone()).collect(),
+            secrets: setup.secrets.clone(),
             node: setup.config.node_id.0,
             has_remote_nodes: !setup.options.peers.is_empty() && setup.router.is_none(),
             inter_broker: InterBroker::of(setup),
@@ -90,7 +87,7 @@ impl Users {
 
     /// Whether the JAAS configuration has a SCRAM password for a user. It overrides a stored one.
     pub fn is_configured(&self, name: &str) -> bool {
-        self.configured.iter().any(|configured| configured == name)
+        self.secrets.has_scram_user(name)
     }
 
     /// Verifies the credentials of a caller at `host`; `None` if the broker rejects them. Blocks.

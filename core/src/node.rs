@@ -28,8 +28,9 @@ pub use compat::*;
 pub(crate) use lending::Lent;
 pub use tiering::TieringStatus;
 
-use crate::admission::Admission;
+use crate::admission::{Admission, StopLease};
 use crate::auth::confidence::Confidence;
+use crate::auth::renewal::Renewal;
 use crate::base::ConnId;
 use crate::config::broker::BrokerConfig;
 use crate::context::Local;
@@ -72,6 +73,7 @@ pub struct Node {
     pub(crate) confidence: Confidence,
     pub(crate) replicas: Replicas,
     admission: Admission,
+    stop_lease: StopLease,
     pub(crate) controller: Controller,
     pub(crate) coordinators: Coordinators,
     maintenance: Maintenance,
@@ -104,6 +106,7 @@ impl Node {
             rng: ChaCha8Rng::from_seed(seed),
             confidence: Confidence::default(),
             admission: Admission::default(),
+            stop_lease: StopLease::default(),
             controller: Controller::new(),
             coordinators: Coordinators::default(),
             maintenance: Maintenance::default(),
@@ -293,6 +296,11 @@ impl Node {
     /// Asks for a checkpoint soon.
     pub fn want_checkpoint(&mut self) {
         self.replicas.checkpoints.request(self.local.stage)
+    }
+
+    /// Replaces the secrets of the configuration.
+    pub(crate) fn renew_secrets(&mut self, renewal: Renewal) {
+        self.clients.accounts.renew(&mut self.local.config, renewal);
     }
 
     /// The file system has been resized.

@@ -9,6 +9,7 @@ pub mod source;
 pub mod store;
 
 pub use crate::auth::confidence::{Hidden, Outcomes};
+use crate::auth::renewal::Renewal;
 pub use crate::base::{ConnId, FairQueue, ListenerId};
 use crate::config::connections::ConnectionLimits;
 use crate::validation::{Check, Unfit};
@@ -66,6 +67,8 @@ pub enum Event {
     /// Somebody's public keys (RFC 7517): on this listener, tokens that he has signed say who it
     /// is.
     Keys { listener: ListenerId, keys: Bytes },
+    /// The secrets of the configuration have changed.
+    Secrets(Box<Renewal>),
     /// What came of a [`NetOp::Dial`]: a connection, or none.
     Dialled { node: NodeId, lane: Lane, conn: Option<ConnId> },
     /// Bytes arrived, in pieces of any size. Reading goes on until [`NetOp::ReadOff`]. What a
@@ -307,6 +310,10 @@ pub enum Fact {
     Client { conn: ConnId, what: String },
     /// A token named a key that the listener's key set lacks, so the set may be out of date.
     UnknownKey { listener: ListenerId },
+    /// A shutdown waits for the stop lease, for this reason. The node goes on serving.
+    StopDelayed(String),
+    /// That wait is over, and the shutdown begins.
+    StopResumed { is_granted: bool },
 }
 
 /// Effects of a step: lent by the loop, drained by it, reused.

@@ -577,6 +577,7 @@ impl Machine for Shard {
             Event::Tick => self.node.tick(&mut ctx),
             Event::Store(completion) => self.node.on_store(&mut ctx, *completion),
             Event::Source(completion) => self.node.on_source(now.mono, *completion),
+            Event::Secrets(renewal) => self.node.renew_secrets(*renewal),
             Event::Checkpoint => self.node.want_checkpoint(),
             Event::DiskSize(bytes) => self.node.set_disk_size(bytes),
             Event::FileFailed { log, generation, slice, error } => {

@@ -13,6 +13,7 @@ pub use sordini_broker::users::{CLUSTER, Kind, Operation};
 use sordini_client::{Cluster, Security, is_disconnected};
 use sordini_wire::message::header::Intent;
 use std::ops::{Deref, DerefMut};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -178,7 +179,7 @@ impl Caller {
         let mut cluster = match &self.role {
             Role::User(_, user) => user.connect()?,
             Role::Operator | Role::Guest => {
-                Cluster::local(&self.clients.monitor.local, self.clients.security.clone())?
+                Cluster::local(&self.clients.monitor.local, self.clients.security())?
             }
         };
         cluster.set_response_timeout(RESPONSE_TIMEOUT)?;
@@ -264,7 +265,7 @@ impl std::error::Error for TooManyClients {}
 pub struct Clients {
     monitor: Monitor,
     /// The operator's, for other nodes.
-    pub security: Security,
+    security: Mutex<Security>,
     lacks_security: bool,
     permits: Arc<Semaphore>,
     /// The least recently used first.
@@ -279,7 +280,37 @@ impl Clients {
             tracing::warn!("{LACKS_SECURITY}");
         }
         let (monitor, permits) = (monitor.clone(), Arc::new(Semaphore::new(max)));
+        let security = Mutex::new(security);
         Clients { monitor, security, lacks_security, permits, idle: Mutex::default() }
+    }
+
+    /// The operator's current settings for other nodes.
+    pub fn security(&self) -> Security {
+        self.security.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Reloads those when their file changes, or a store that it names.
+    pub fn follow(self: &Arc<Self>, path: PathBuf) -> Result<()> {
+        let (weak, own) = (Arc::downgrade(self), path.clone());
+        let files = move || {
+            let keys = sordini_client::client_properties::read(&own).unwrap_or_default();
+            let stores = keys.into_iter().filter(|(key, _)| key.ends_with(".location"));
+            stores.map(|(_, path)| PathBuf::from(path)).chain([own.clone()]).collect::<Vec<_>>()
+        };
+        self.monitor.watch_files("this node's client settings", files, move || {
+            let Some(clients) = weak.upgrade() else { return Ok(()) };
+            let new = Security::read(&path)?;
+            let protocol = |it: &Security| (it.tls().is_some(), it.mechanism().is_some());
+            anyhow::ensure!(
+                protocol(&new) == protocol(&clients.security()),
+                "{} has another security.protocol, which needs a restart",
+                path.display()
+            );
+            *clients.security.lock().unwrap_or_else(PoisonError::into_inner) = new;
+            clients.idle().clear();
+            tracing::info!("{} reloaded", path.display());
+            Ok(())
+        })
     }
 
     /// Closes the idle clients that are too old.

@@ -12,8 +12,8 @@ mod remote;
 mod shares;
 
 use crate::process;
-use sordini_broker::Certificates;
 use sordini_broker::report::{Report, Stages};
+use sordini_broker::{Certificates, Monitor};
 use sordini_core::api;
 use sordini_core::counts::{Times, Traffic};
 use sordini_core::report::{BrokerRow, GroupRow, OffsetRow, PartitionRow, Row};
@@ -136,12 +136,7 @@ fn request_name(key: i16) -> String {
 }
 
 /// The whole page.
-pub fn page(
-    report: &Report,
-    is_ready: bool,
-    state: &mut ScrapeState,
-    certificates: &Certificates,
-) -> String {
+pub fn page(report: &Report, is_ready: bool, state: &mut ScrapeState, monitor: &Monitor) -> String {
     let mut text = Text::default();
     let rows = report.rows();
     let Some(Row::Broker(broker)) = rows.clone().next() else { return text.0 };
@@ -169,7 +164,9 @@ pub fn page(
     faults(&mut text, report, &partitions);
     levels(&mut text, broker);
     guards(&mut text, broker);
-    of_certificates(&mut text, certificates);
+    of_certificates(&mut text, &monitor.certificates);
+    let help = "Certificates and secrets whose last reload has failed.";
+    text.one("sordini_reload_failures", "gauge", help, monitor.reload_failures());
     let shares = report.rows().filter_map(|r| if let Row::Share(r) = r { Some(r) } else { None });
     shares::write(&mut text, broker, &shares.collect::<Vec<_>>());
     let pushed =

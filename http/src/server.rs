@@ -31,6 +31,7 @@ use sordini_broker::config::OidcSettings;
 use sordini_broker::process::raise_open_files_limit;
 use sordini_client::Security;
 use std::net::{SocketAddr, TcpListener};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -106,6 +107,7 @@ pub struct HttpServer {
     config: HttpConfig,
     allows_admin: bool,
     oidc: Option<OidcSettings>,
+    client_file: Option<PathBuf>,
     connections_max: usize,
 }
 
@@ -132,6 +134,7 @@ impl HttpServer {
             config,
             allows_admin: false,
             oidc: None,
+            client_file: None,
             connections_max,
         })
     }
@@ -148,6 +151,14 @@ impl HttpServer {
     #[must_use]
     pub fn with_oidc(mut self, settings: OidcSettings) -> HttpServer {
         self.oidc = Some(settings);
+        self
+    }
+
+    /// Names the file from which the `security` of [`HttpServer::serve`] was read, so that renewed
+    /// credentials take effect.
+    #[must_use]
+    pub fn with_client_file(mut self, path: PathBuf) -> HttpServer {
+        self.client_file = Some(path);
         self
     }
 
@@ -171,7 +182,13 @@ impl HttpServer {
     /// The registry, and callers who are not users, connect to other nodes with `security`.
     pub fn serve(self, monitor: Monitor, security: Security) -> Result<Serving> {
         let clients = Arc::new(Clients::new(&monitor, security, self.clients_max()));
-        let HttpServer { listener, address, config, allows_admin, oidc, connections_max } = self;
+        let HttpServer { listener, address, config, allows_admin, oidc, connections_max, .. } =
+            self;
+        if let Some(path) = self.client_file.filter(|path| path.is_file())
+            && !clients.security().is_plaintext()
+        {
+            clients.follow(path)?;
+        }
         let has_login = config.token.is_some() || monitor.users.exist();
         require_login(&config, monitor.is_secured && !has_login)?;
         let is_tls = monitor.certificates.http().is_some();
@@ -183,7 +200,7 @@ impl HttpServer {
         }
         let port = Port::new(connections_max, monitor.certificates.clone());
         let access = Arc::new(Access::new(&config, address, &monitor, clients.clone()));
-        let sign_in = Arc::new(SignIn::new(access.clone(), oidc)?);
+        let sign_in = Arc::new(SignIn::new(access.clone(), oidc, &monitor)?);
         let (closings, to_close) = mpsc::unbounded_channel();
         let hook = closings.clone();
         monitor.before_shutdown(move |delay| drop(hook.send(delay)));

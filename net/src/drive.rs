@@ -46,6 +46,7 @@ pub async fn drive<M: Machine, H: Host>(
         completions: Vec::new(),
         out: Outbox::default(),
         stop: None,
+        is_told_to_stop: false,
         delayed: None,
         alone: Alone::default(),
     };
@@ -66,8 +67,10 @@ struct Loop<'a, M, H> {
     batch: Vec<Event>,
     completions: Vec<Completion>,
     out: Outbox,
-    /// When patience with an orderly end is over; none before it was asked for.
+    /// When patience with an orderly end is over; none before it was asked for, and while the
+    /// machine waits for the stop lease.
     stop: Option<Mono>,
+    is_told_to_stop: bool,
     /// While shutdown hooks are at work: when the shutdown begins regardless.
     delayed: Option<Mono>,
     alone: Alone,
@@ -129,7 +132,8 @@ impl<M: Machine, H: Host> Loop<'_, M, H> {
         self.store.done(&mut self.batch);
         self.sources.done(&mut self.batch);
         self.alarm.note(now);
-        if self.stop.is_none() && self.alarm.rings() {
+        if !self.is_told_to_stop && self.alarm.rings() {
+            self.is_told_to_stop = true;
             self.stop = Some(now + self.options.grace);
             self.delayed = Some(now + SHUTDOWN_DELAY_MAX.min(self.options.grace / 2));
         }
@@ -156,6 +160,10 @@ impl<M: Machine, H: Host> Loop<'_, M, H> {
         for fact in self.out.facts.drain(..) {
             match &fact {
                 Fact::Drained => drained = true,
+                Fact::StopDelayed(_) => self.stop = None,
+                Fact::StopResumed { .. } => {
+                    self.stop = Some(self.host.now().mono + self.options.grace)
+                }
                 Fact::Fatal(text) => fatal = fatal.or_else(|| Some(text.clone())),
                 _ => {}
             }

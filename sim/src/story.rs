@@ -68,6 +68,9 @@ impl LogNames {
                 format!("repaired offsets {from}..{to} of {}", self.of(*log))
             }
             Fact::Client { conn, what } => format!("{conn}: {what}"),
+            Fact::StopDelayed(why) => format!("waits for the stop lease: {why}"),
+            Fact::StopResumed { is_granted: true } => "gets the stop lease".into(),
+            Fact::StopResumed { is_granted: false } => "stops without the lease".into(),
             Fact::UnknownKey { listener } => {
                 format!("token with an unknown signing key on listener {}", listener.0)
             }
@@ -104,6 +107,7 @@ impl LogNames {
             Event::Store(completion) => format!("store request {} completes", completion.id),
             Event::Source(completion) => format!("source request {} completes", completion.id),
             Event::DiskSize(bytes) => format!("the disk has {bytes} bytes"),
+            Event::Secrets(_) => "reloads its secrets".into(),
             Event::Checkpoint => "checkpoint requested".into(),
             Event::Shutdown => "shutdown requested".into(),
             Event::Tick => "timer tick".into(),

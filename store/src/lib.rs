@@ -26,7 +26,8 @@ use sordini_core::seam::store::{
     StoreCompletion, StoreError, StoreErrorKind, StoreOp, StoreRequest, StoreResult,
 };
 use std::collections::BTreeMap;
-use std::sync::{Arc, mpsc};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
 use target::Target;
 use tokio::runtime::Handle;
@@ -61,9 +62,10 @@ impl Default for Options {
 
 /// An open store with its thread. Dropping it abandons the requests in flight.
 pub struct Store {
-    backend: Backend,
-    is_read_only: bool,
-    timeout: Duration,
+    backend: Mutex<Backend>,
+    location: Target,
+    options: Options,
+    files: Vec<PathBuf>,
     warnings: BTreeMap<String, String>,
     runtime: Handle,
     _stop: oneshot::Sender<()>,
@@ -89,27 +91,35 @@ impl Store {
     }
 
     fn start(location: &Target, options: &Options) -> Result<Store> {
-        let mut warnings = BTreeMap::new();
-        let mut open = |service: &'static Service, name: &str, prefix: &str| {
-            let variables = Variables::new(service, options.variables.clone());
-            let dialect = (service.open)(name, &variables, options.uses_instance_metadata)?;
-            let bucket = Bucket::new(location, prefix, dialect, &variables)?;
-            variables.warn_of_unused();
-            warnings = variables.into_warnings();
-            anyhow::Ok(Backend::Bucket(bucket.into()))
-        };
-        let backend = match location {
-            Target::S3 { bucket, prefix } => open(&s3::SERVICE, bucket, prefix),
-            Target::Azure { container, prefix } => open(&azure::SERVICE, container, prefix),
-            Target::Google { bucket, prefix } => open(&google::SERVICE, bucket, prefix),
-            Target::Directory(root) => Directory::open(root, options.is_read_only).map(|root| {
-                Backend::Directory(root.into(), Semaphore::new(DIRECTORY_REQUESTS_MAX).into())
-            }),
-        };
-        let backend = backend.with_context(|| format!("cannot open {location}"))?;
+        let (backend, variables) = Backend::open(location, options)?;
         let (runtime, _stop) = start_thread().context("cannot start the object store's thread")?;
-        let Options { is_read_only, timeout, .. } = *options;
-        Ok(Store { backend, is_read_only, timeout, warnings, runtime, _stop })
+        Ok(Store {
+            backend: Mutex::new(backend),
+            location: location.clone(),
+            options: options.clone(),
+            files: variables.iter().flat_map(Variables::files).collect(),
+            warnings: variables.map(Variables::into_warnings).unwrap_or_default(),
+            runtime,
+            _stop,
+        })
+    }
+
+    /// The files with CAs or keys that only [`Store::reload`] reads again.
+    pub fn files(&self) -> &[PathBuf] {
+        &self.files
+    }
+
+    /// Reads those files for all later requests. After an error, the store works as before.
+    pub fn reload(&self) -> Result<()> {
+        if !self.files.is_empty() {
+            let (backend, _) = Backend::open(&self.location, &self.options)?;
+            *self.backend.lock().unwrap_or_else(PoisonError::into_inner) = backend;
+        }
+        Ok(())
+    }
+
+    fn backend(&self) -> Backend {
+        self.backend.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// The variables that weaken security or have no effect, each with a sentence for the user.
@@ -119,7 +129,7 @@ impl Store {
 
     /// Where the requests of a bucket go, and where its credentials come from, for people.
     pub fn route(&self) -> Option<String> {
-        match &self.backend {
+        match self.backend() {
             Backend::Bucket(bucket) => Some(bucket.route()),
             Backend::Directory(..) => None,
         }
@@ -128,7 +138,7 @@ impl Store {
     /// Starts a request. `done` is called on the store's thread, at the latest after the timeout.
     pub fn submit(&self, op: StoreOp, done: impl FnOnce(StoreCompletion) + Send + 'static) {
         let StoreOp { id, timeout_ms, request } = op;
-        let (admitted, backend) = (self.admit(&request), self.backend.clone());
+        let (admitted, backend) = (self.admit(&request), self.backend());
         let result = async move {
             admitted?;
             let timeout = Duration::from_millis(timeout_ms);
@@ -144,7 +154,7 @@ impl Store {
     /// Sends a request and waits for its result. Many threads may call this at once.
     pub fn execute(&self, request: StoreRequest) -> StoreResult {
         let (sender, result) = mpsc::channel();
-        let timeout_ms = self.timeout.as_millis().try_into().unwrap_or(u64::MAX);
+        let timeout_ms = self.options.timeout.as_millis().try_into().unwrap_or(u64::MAX);
         let op = StoreOp { id: 0, timeout_ms, request };
         self.submit(op, move |completion| drop(sender.send(completion.result)));
         result.recv().unwrap_or_else(|_| Err(panicked()))
@@ -159,7 +169,9 @@ impl Store {
                 Some(path) => path,
                 None => return refuse(format!("the prefix {prefix:?} must end with a slash")),
             },
-            _ if self.is_read_only => return refuse("the object store is read-only".into()),
+            _ if self.options.is_read_only => {
+                return refuse("the object store is read-only".into());
+            }
             StoreRequest::Put { key, .. }
             | StoreRequest::Create { key, .. }
             | StoreRequest::Delete { key } => key,
@@ -169,6 +181,28 @@ impl Store {
 }
 
 impl Backend {
+    /// A bucket comes with the variables that have configured it.
+    fn open(location: &Target, options: &Options) -> Result<(Backend, Option<Variables>)> {
+        let mut used = None;
+        let mut open = |service: &'static Service, name: &str, prefix: &str| {
+            let variables = Variables::new(service, options.variables.clone());
+            let dialect = (service.open)(name, &variables, options.uses_instance_metadata)?;
+            let bucket = Bucket::new(location, prefix, dialect, &variables)?;
+            variables.warn_of_unused();
+            used = Some(variables);
+            anyhow::Ok(Backend::Bucket(bucket.into()))
+        };
+        let backend = match location {
+            Target::S3 { bucket, prefix } => open(&s3::SERVICE, bucket, prefix),
+            Target::Azure { container, prefix } => open(&azure::SERVICE, container, prefix),
+            Target::Google { bucket, prefix } => open(&google::SERVICE, bucket, prefix),
+            Target::Directory(root) => Directory::open(root, options.is_read_only).map(|root| {
+                Backend::Directory(root.into(), Semaphore::new(DIRECTORY_REQUESTS_MAX).into())
+            }),
+        };
+        Ok((backend.with_context(|| format!("cannot open {location}"))?, used))
+    }
+
     async fn execute(self, request: StoreRequest) -> StoreResult {
         match self {
             Backend::Bucket(bucket) => bucket.execute(request).await,

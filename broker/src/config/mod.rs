@@ -12,6 +12,7 @@ mod ports;
 mod properties;
 mod protocols;
 mod providers;
+pub(crate) mod renewable;
 mod settings;
 mod spelling;
 
@@ -22,7 +23,7 @@ pub use peers::Peers;
 pub use ports::Port;
 pub(crate) use properties::Properties;
 pub use properties::{ConfigError, Overrides};
-pub(crate) use settings::Settings;
+pub(crate) use settings::{Settings, require_passwords};
 
 use crate::builder::Layout;
 use crate::jwks;

@@ -38,6 +38,9 @@ fn value(keys: &Keys, key: &str) -> Option<String> {
 }
 
 impl OidcSettings {
+    /// The key of [`OidcSettings::client_secret`].
+    pub const CLIENT_SECRET: &str = CLIENT_SECRET;
+
     /// `None` if a required key is missing, which [`check`] reports.
     pub(super) fn new(keys: &Keys) -> Option<OidcSettings> {
         let scope = value(keys, SCOPE).unwrap_or_else(|| "openid".into()).replace(',', " ");

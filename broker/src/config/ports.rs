@@ -107,7 +107,7 @@ pub fn peer_tls(keys: &Keys) -> Result<Option<String>, ConfigError> {
     if let Some(protocol) = keys.get(PROTOCOL).and_then(|name| Protocol::parse(name)) {
         // Kafka means the listener of that name. Its keys count only if there are no others.
         let has = |key| setting(keys, PEERS, key).is_some();
-        let has_own = has("ssl.keystore.location") || has("ssl.keystore.certificate.chain");
+        let has_own = crate::certificates::KEYSTORES.into_iter().any(has);
         asked.push((PROTOCOL, if has_own { PEERS } else { "SSL" }.into(), protocol));
     }
     if let Some((_, listener, _)) = asked.iter().find(|(.., protocol)| *protocol == SSL) {

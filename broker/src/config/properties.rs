@@ -99,6 +99,8 @@ impl From<GivenError> for ConfigError {
 pub struct Properties {
     /// The accepted keys, with placeholders resolved.
     pub keys: Keys,
+    /// All keys as they were written.
+    pub written: Keys,
     /// The effect of each accepted key.
     pub verdicts: BTreeMap<String, Verdict>,
     /// Accepted keys whose value is probably not what was meant, each with the reason.
@@ -144,6 +146,7 @@ impl Properties {
             given.lines.remove("node.id");
             raw.insert("node.id".into(), node.to_string());
         }
+        given.written = raw.clone();
         let jaas_file = raw.remove(jaas_file::KEY);
         let of_plugins = plugin_keys::take(&mut raw);
         given.plugin = plugin_keys::witness(&raw, &of_plugins);

@@ -81,8 +81,7 @@ pub fn unused(keys: &Keys, listeners: &[Listener], has_other_tls: bool) -> Vec<(
     if !listeners.iter().any(|listener| listener.protocol.tls) {
         warn("ssl.client.auth", "TLS");
         if !has_other_tls {
-            warn("ssl.keystore.location", "TLS");
-            warn("ssl.keystore.certificate.chain", "TLS");
+            crate::certificates::KEYSTORES.into_iter().for_each(|key| warn(key, "TLS"));
         }
     }
     if !listeners.iter().any(|listener| listener.protocol.sasl) {

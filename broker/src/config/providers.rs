@@ -11,7 +11,7 @@ use regex::Regex;
 use sordini_core::auth::java_regex;
 use std::path::{Path, PathBuf};
 
-const NAMES: &str = "config.providers";
+pub const NAMES: &str = "config.providers";
 const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +46,20 @@ pub fn resolve(key: &str, value: &str, keys: &Keys) -> Result<String> {
         rest = after;
     }
     Ok((resolved + rest).trim().to_owned())
+}
+
+/// The files that the placeholders of a value refer to.
+pub fn files(value: &str, keys: &Keys) -> Vec<PathBuf> {
+    let file = |text: &str| {
+        let (name, reference, _) = placeholder(text)?;
+        let (path, key) = reference.split_once(':')?;
+        match Provider::named(name, keys).ok()?.kind {
+            Kind::Environment => None,
+            Kind::File => Some(PathBuf::from(path)),
+            Kind::Directory => Some(Path::new(path).join(key)),
+        }
+    };
+    value.split("${").skip(1).filter_map(file).collect()
 }
 
 /// Splits the text after `${` into the provider's name, the reference and what follows.

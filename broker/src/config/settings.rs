@@ -380,7 +380,7 @@ impl Settings {
 }
 
 /// Rejects a user with an empty password, which is what an empty variable or file resolves to.
-fn require_passwords(config: &BrokerConfig) -> Result<(), ConfigError> {
+pub fn require_passwords(config: &BrokerConfig) -> Result<(), ConfigError> {
     for listener in &config.listeners {
         let mut users = listener.sasl.iter().flat_map(|sasl| &sasl.users);
         if let Some(((mechanism, user), _)) = users.find(|(_, secret)| secret.reveal().is_empty()) {

@@ -2,6 +2,7 @@
 
 use super::gate::Gate;
 pub use super::probe::probe;
+use crate::reload::Reloader;
 use anyhow::Result;
 use sordini_core::config::remote::RemoteSettings;
 use sordini_core::limits::Limits;
@@ -12,10 +13,23 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub fn open(url: &str, remote: &RemoteSettings) -> Result<Arc<dyn ObjectStore>> {
+pub fn open(
+    url: &str,
+    remote: &RemoteSettings,
+    reloader: &Arc<Reloader>,
+) -> Result<Arc<dyn ObjectStore>> {
     let store = Arc::new(Store::open(url, &options(remote))?);
     if let Some(route) = store.route() {
         tracing::info!("the object store is at {route}");
+    }
+    let (files, weak) = (store.files().to_vec(), Arc::downgrade(&store));
+    if !files.is_empty() {
+        let reload = move || {
+            weak.upgrade().map_or(Ok(()), |store| store.reload())?;
+            tracing::info!("the object store's CAs and credentials were reloaded");
+            anyhow::Ok(())
+        };
+        reloader.watch("the object store's CAs and credentials", move || files.clone(), reload)?;
     }
     let needs_test = !remote.is_read_only && !matches!(url.parse(), Ok(Location::Directory(_)));
     let gate = needs_test.then(|| Gate::start(&store, url)).transpose()?;

@@ -67,7 +67,8 @@ impl Node {
     fn run_once(&self, host: &mut MemoryHost, listeners: Listeners, run: u64) -> Result<()> {
         let Node { setup, controls, .. } = self;
         host.boot();
-        // A new core has no OAuth key sets.
+        // A new core has no OAuth key sets, and no renewed secrets.
+        setup.secrets.publish();
         host.refetch = jwks::follow(&setup.config, &setup.waker)?;
         let shard = setup.shard(&setup.machine_setup(self.seed_of(run)));
         let shard = ControlledMachine::new(shard, controls.clone(), self.nodes.clone());

@@ -107,7 +107,6 @@ fn start(
         let controls = broker.shared.nodes.all()[n].clone();
         let is_clustered = broker.ports.len() > 1;
         let _span = is_clustered.then(|| tracing::error_span!("node", id = controls.id).entered());
-        setup.certificates.watch()?;
         let (mut handle, ended) = (Broker::new(&setup), controls.clone());
         handle.on_stop = Some(Box::new(move || ended.end()));
         let (registry, history) = (broker.registry.clone(), broker.history.clone());

@@ -462,6 +462,16 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Sordini 9c382412",
     },
     Mutant {
+        id: "J01",
+        change: "a node checks that it can stop, but reserves nothing",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "J02",
+        change: "a node promises to stay without a sync that proves its disk",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
         id: "K01",
         change: "producer state is lost on restart",
         known_from: "Redpanda #3039; KAFKA-5829",

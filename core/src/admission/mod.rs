@@ -8,11 +8,13 @@
 mod fencing;
 mod levels;
 mod membership;
+mod stop_lease;
 
 pub use crate::context::UNSUPPORTED_LEVEL;
 pub use fencing::CONFLICT;
 pub(crate) use fencing::diverged_metadata;
 pub(crate) use levels::{enforce_level, is_supported};
+pub(crate) use stop_lease::StopLease;
 
 use crate::base::ConnId;
 use crate::context::{Local, TurnContext};

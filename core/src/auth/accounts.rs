@@ -7,6 +7,7 @@
 use super::confidence::Hidden;
 use super::delegation::Token;
 pub use super::mechanism::Mechanism;
+use super::renewal::{Renewal, User};
 use super::scram::{Challenge, Credential, Greeting, Hash, ITERATIONS_MIN, Malformed, SALT_BYTES};
 use super::token::{Bearer, Keys, UNKNOWN_KEY};
 use crate::base::ListenerId;
@@ -137,6 +138,33 @@ impl Accounts {
             }
             // Only whoever signs tokens has users.
             Mechanism::Bearer => {}
+        }
+    }
+
+    /// Replaces the users and the token key, here and in the configuration.
+    pub(crate) fn renew(&mut self, config: &mut BrokerConfig, renewal: Renewal) {
+        let mut credentials = std::mem::take(&mut self.credentials);
+        self.passwords = BTreeMap::new();
+        for (of, n) in config.listeners.iter_mut().zip(0..) {
+            let Some(sasl) = &mut of.sasl else { continue };
+            let old = std::mem::take(&mut sasl.users);
+            for user in renewal.users.iter().filter(|user| user.listener == ListenerId(n)) {
+                let User { listener, mechanism, name, password, credential } = user.clone();
+                if let (Mechanism::Scram(hash), Some(new)) = (mechanism, credential) {
+                    // A new salt for the same password would fail the logins in progress.
+                    let is_same = old.get(&(mechanism, name.clone())) == Some(&password);
+                    let key = (listener, hash, name.clone());
+                    let kept = credentials.remove(&key).filter(|_| is_same);
+                    self.credentials.insert(key, kept.unwrap_or(new));
+                } else {
+                    self.add(listener, mechanism, &name, password.reveal());
+                }
+                sasl.users.insert((mechanism, name), password);
+            }
+        }
+        if renewal.token_key.is_some() {
+            config.tokens.key.clone_from(&renewal.token_key);
+            self.token_key = renewal.token_key;
         }
     }
 

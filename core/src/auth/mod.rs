@@ -11,6 +11,7 @@ pub mod jaas;
 pub mod java_regex;
 pub mod mapping;
 pub mod mechanism;
+pub mod renewal;
 pub mod scram;
 pub mod token;
 

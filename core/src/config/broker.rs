@@ -76,6 +76,8 @@ pub struct BrokerConfig {
     pub rebalance_interval_ms: Option<u64>,
     /// `controlled.shutdown.enable`.
     pub controlled_shutdown: bool,
+    /// `controlled.shutdown.wait.ms`.
+    pub shutdown_wait_ms: u64,
     /// `log.dirs`: the data directory, as it is shown to people.
     pub log_dir: String,
     /// Size of the data directory's file system in bytes, if the program could find out; shown to people.
@@ -343,6 +345,7 @@ impl BrokerConfig {
             rebalances_leaders: flag("auto.leader.rebalance.enable"),
             rebalance_interval_ms: Some(rebalance_ms),
             controlled_shutdown: flag("controlled.shutdown.enable"),
+            shutdown_wait_ms: number("controlled.shutdown.wait.ms") as u64,
             reads_nearby: text("replica.selector.class").as_deref() == Some(RACK_SELECTOR),
             log_dir,
             disk_bytes: None,

@@ -56,6 +56,8 @@ impl FeatureLevel {
     pub const COMMAND_APIS: FeatureLevel = FeatureLevel(5);
     /// Mirrors mark the group offsets that they copy, and keep them behind the copied records.
     pub const COPIED_OFFSETS: FeatureLevel = FeatureLevel(5);
+    /// A release that supports this level takes part in the stop lease, at any cluster level.
+    pub const STOP_LEASE: FeatureLevel = FeatureLevel(5);
     /// The highest level that this build supports. Nothing may be gated on it, because it moves.
     pub const LATEST: FeatureLevel = FeatureLevel(5);
 

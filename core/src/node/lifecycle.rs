@@ -5,12 +5,14 @@
 
 use super::{Lent, Node};
 use crate::base::Condition;
-use crate::context::{Stage, TurnContext};
+use crate::context::{Context, Stage, TurnContext};
 use crate::partition::log_config;
+use crate::peers::frame::StopMessage;
 use crate::replicas::events::Restored;
 use crate::seam::Fact;
 use sordini_log::{LogId, Recovered, Wall};
 use sordini_marks::Mark;
+use sordini_raft::NodeId;
 use std::time::Duration;
 
 const DECOMMISSIONED: &str = "this node was decommissioned";
@@ -110,12 +112,43 @@ impl Node {
             && self.admission.is_decommissioned(&self.replicas, &self.local)
         {
             ctx.facts.push(Fact::Warning(format!("{DECOMMISSIONED}, and stops. {REJOIN}")));
-            self.shut_down(ctx);
+            self.begin_shutdown(ctx);
         }
     }
 
-    /// Begins an orderly shutdown, in a cluster by transferring all leaderships.
+    /// Shuts down in order. A node that serves beside others may first wait for the stop lease.
     pub fn shut_down(&mut self, ctx: &mut TurnContext<'_>) {
+        if self.local.config.shutdown_wait_ms == 0
+            || self.local.stage != Stage::Serving
+            || self.peers.nodes().next().is_none()
+        {
+            return self.begin_shutdown(ctx);
+        }
+        let Node { stop_lease, local, peers, waits, rng, .. } = self;
+        stop_lease.request(&mut Context { local, peers, waits, rng, turn: ctx });
+    }
+
+    pub(super) fn stop_lease_tick(&mut self, ctx: &mut TurnContext<'_>) {
+        let Node { stop_lease, replicas, local, peers, waits, rng, .. } = self;
+        if stop_lease.tick(replicas, &mut Context { local, peers, waits, rng, turn: ctx }) {
+            self.begin_shutdown(ctx);
+        }
+    }
+
+    pub(super) fn on_stop_message(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        from: NodeId,
+        message: StopMessage,
+    ) {
+        let Node { stop_lease, admission, replicas, local, peers, waits, rng, .. } = self;
+        let mut cx = Context { local, peers, waits, rng, turn: ctx };
+        stop_lease.on_message(admission, replicas, &mut cx, from, message);
+    }
+
+    /// Begins the shutdown, in a cluster by transferring all leaderships.
+    fn begin_shutdown(&mut self, ctx: &mut TurnContext<'_>) {
+        self.stop_lease.on_shutdown(ctx.facts);
         if !self.local.is_clustered()
             || self.local.stage != Stage::Serving
             || !self.local.config.controlled_shutdown

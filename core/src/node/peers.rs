@@ -82,6 +82,7 @@ impl Node {
                 self.coordinators.on_metadata_end(&self.peers, from, round, end)
             }
             Frame::Cut(message) => self.on_cut_message(ctx, from, *message),
+            Frame::Stop(message) => self.on_stop_message(ctx, from, message),
             Frame::Store(view) => self.on_store_view(ctx, from, view),
             Frame::Load(message) => self.on_load(ctx.now.mono, from, message),
             Frame::Mirror(message) => self.source_port.deliver(from, *message),

@@ -41,6 +41,7 @@ impl Node {
         let ticks = self.replicas.health.ticks();
         self.admission.admission_tick(&mut self.replicas, &self.local, &mut self.peers, ctx, ticks);
         self.stop_if_decommissioned(ctx);
+        self.stop_lease_tick(ctx);
         if !self.peers.is_admitted {
             return;
         }

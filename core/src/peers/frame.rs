@@ -41,6 +41,7 @@ mod mirror;
 mod query;
 mod replica;
 mod share;
+mod stop;
 mod store;
 mod transaction;
 mod unclean;
@@ -54,6 +55,7 @@ pub use membership::{Invitation, Membership, Profile};
 pub use query::Query;
 use query::{put_query, query};
 use replica::{body, put_body};
+pub use stop::StopMessage;
 pub use store::StoreView;
 use transaction::{put_transaction, transaction};
 pub use unclean::{LogPosition, Unclean, UncleanStep};
@@ -206,6 +208,8 @@ pub enum Frame {
     Store(StoreView),
     /// The controller's request for a load report, or a slice of one.
     Load(LoadMessage),
+    /// A step of the stop lease.
+    Stop(StopMessage),
     /// About mirrors.
     Mirror(Box<MirrorMessage>),
     /// The client properties for a mirror's source. It is never relayed, so that recordings find it.
@@ -373,6 +377,7 @@ impl Frame {
             }
             Frame::Cut(message) => cut::put(out, message),
             Frame::Unclean(message) => unclean::put(out, message),
+            Frame::Stop(message) => stop::put(out, *message),
             Frame::Store(view) => store::put(out, view),
             Frame::Load(message) => load::put(out, message),
             Frame::Mirror(message) => mirror::put(out, message),
@@ -463,6 +468,7 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
             let id = bytes.try_get_u64().ok()?;
             Frame::Credentials { id, properties: Hidden(std::mem::take(bytes)) }
         }
+        stop::KIND => Frame::Stop(stop::read(bytes)?),
         store::KIND => Frame::Store(store::read(bytes)?),
         kind @ (50..=59 | cluster::LED_VERSION) => cluster::read(kind, bytes)?,
         7 => Frame::WantProducerIds,

@@ -4,6 +4,7 @@ use super::recording::MachineSetup;
 use super::{DecodeError, Decoding, EncodeError, Encoding, Sink, Traced, read_bytes, write_bytes};
 use crate::auth::accounts::Verdict;
 use crate::auth::confidence::{Hidden, Outcomes};
+use crate::auth::renewal::Renewal;
 use crate::auth::scram::Credential;
 use crate::base::{ConnId, ListenerId};
 use crate::config::connections::{Capacity, ConnectionLimits};
@@ -154,6 +155,7 @@ variants!(Event {
     15 DiskSize(bytes),
     16 Store(completion),
     17 Source(completion),
+    20 Secrets(renewal),
 });
 
 fields!(SourceOp { id, request });
@@ -261,6 +263,8 @@ variants!(Fact {
     10 Leads { log, epoch },
     11 Mended { log, from, to },
     12 UnknownKey { listener },
+    13 StopDelayed(why),
+    14 StopResumed { is_granted },
 });
 
 variants!(Unfit {
@@ -554,6 +558,15 @@ impl Traced for Hidden {
     }
     fn read(from: &mut Decoding<'_, '_>) -> Result<Hidden, DecodeError> {
         Ok(Hidden(vec![0; u32::read(from)? as usize].into()))
+    }
+}
+
+impl Traced for Renewal {
+    fn write<S: Sink>(&self, _: &mut Encoding<'_, S>) -> Result<(), EncodeError> {
+        Ok(())
+    }
+    fn read(_: &mut Decoding<'_, '_>) -> Result<Renewal, DecodeError> {
+        Ok(Renewal::default())
     }
 }
 

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use sordini_broker::Monitor;
 use sordini_broker::audit::AuditLog;
+use sordini_broker::config::HttpSettings;
 use sordini_broker::readiness::StatusCell;
 use sordini_broker::users::{User, Users};
 use sordini_client::error_chain;
@@ -34,6 +35,8 @@ type Login = Arc<tokio::sync::Mutex<Option<(Instant, Arc<User>)>>>;
 
 /// The access rules of a server.
 pub struct Access {
+    monitor: Monitor,
+    /// The tokens at the start.
     token: Option<String>,
     metrics_token: Option<String>,
     is_loopback: bool,
@@ -60,6 +63,7 @@ impl Access {
     ) -> Access {
         let lane = || Lane::new("logins", LOGIN_THREADS, Arc::default());
         Access {
+            monitor: monitor.clone(),
             token: config.token.clone(),
             metrics_token: config.metrics_token.clone(),
             is_loopback: address.ip().is_loopback(),
@@ -79,7 +83,7 @@ impl Access {
     pub fn may_scrape(&self, headers: &HeaderMap) -> bool {
         let presented = Presented::of(headers);
         let is_anonymous = self.metrics_token.is_none() && self.is_open();
-        presented.as_ref().is_some_and(|one| one.is(&self.metrics_token) || one.is(&self.token))
+        presented.as_ref().is_some_and(|one| one.is(&self.metrics_token()) || one.is(&self.token()))
             || is_anonymous && auth::is_loopback_host(headers)
     }
 
@@ -89,7 +93,7 @@ impl Access {
             // Where anonymous callers may do everything, credentials make no difference.
             Some(presented)
                 if !self.is_open()
-                    || presented.is(&self.metrics_token)
+                    || presented.is(&self.metrics_token())
                     || self.is_secured && self.users.exist() =>
             {
                 self.verify(presented, peer).await
@@ -103,9 +107,9 @@ impl Access {
 
     /// The owner of credentials. Wrong ones get 401.
     pub async fn verify(&self, presented: Presented, peer: IpAddr) -> Result<Caller, ApiError> {
-        if presented.is(&self.token) {
+        if presented.is(&self.token()) {
             Ok(Caller::operator(&self.clients))
-        } else if presented.is(&self.metrics_token) {
+        } else if presented.is(&self.metrics_token()) {
             Err(ApiError::new(FORBIDDEN, "the metrics token is valid only for /metrics"))
         } else if self.users.exist() {
             self.log_in(presented, peer).await
@@ -146,6 +150,14 @@ impl Access {
         });
     }
 
+    fn token(&self) -> Option<String> {
+        self.monitor.http_secret(HttpSettings::TOKEN, self.token.as_deref())
+    }
+
+    fn metrics_token(&self) -> Option<String> {
+        self.monitor.http_secret(HttpSettings::METRICS_TOKEN, self.metrics_token.as_deref())
+    }
+
     fn refuse_login(&self, peer: IpAddr, why: &str) -> ApiError {
         self.audit.failed_login(peer, "HTTP", why);
         self.challenge()
@@ -178,7 +190,7 @@ impl Access {
             let lane = if login.is_some() { &self.known_logins } else { &self.new_logins };
             let (users, clients) = (self.users.clone(), self.clients.clone());
             let attempt = lane.run(move || {
-                let user = users.log_in(&credentials, peer, &clients.security);
+                let user = users.log_in(&credentials, peer, &clients.security());
                 user.map_err(|error| ApiError::new(503, error_chain(&error)))
             });
             *login = attempt.await?.map(|user| (Instant::now(), Arc::new(user)));

@@ -62,12 +62,7 @@ impl Scraper {
         let page = self.lane.run(move || {
             lag::complete(&mut report, &monitor.local);
             let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
-            Ok(metrics::page(
-                &report,
-                monitor.status.get().is_ready(),
-                &mut state,
-                &monitor.certificates,
-            ))
+            Ok(metrics::page(&report, monitor.status.get().is_ready(), &mut state, &monitor))
         });
         Ok(([(header::CONTENT_TYPE, metrics::KIND)], page.await?).into_response())
     }

@@ -24,6 +24,7 @@ use cookies::{Cookie, Jar};
 use oidc::Oidc;
 use serde_json::{Value, json};
 use sessions::{Login, Session, Sessions, random_text};
+use sordini_broker::Monitor;
 use sordini_broker::audit::Outcome;
 use sordini_broker::config::OidcSettings;
 use sordini_client::error_chain;
@@ -54,11 +55,15 @@ pub struct SignIn {
 
 impl SignIn {
     /// Without sessions.
-    pub fn new(access: Arc<Access>, oidc: Option<OidcSettings>) -> anyhow::Result<SignIn> {
+    pub fn new(
+        access: Arc<Access>,
+        oidc: Option<OidcSettings>,
+        monitor: &Monitor,
+    ) -> anyhow::Result<SignIn> {
         Ok(SignIn {
             access,
             sessions: Sessions::default(),
-            oidc: oidc.map(Oidc::new).transpose()?.map(Arc::new),
+            oidc: oidc.map(|it| Oidc::new(it, monitor.clone())).transpose()?.map(Arc::new),
             instance: random_text(6),
             exchanges: Lane::new("sign-ins", PROVIDER_THREADS, Arc::default()),
             renewals: Lane::new("token renewals", PROVIDER_THREADS, Arc::default()),

@@ -231,6 +231,7 @@ impl Machine for Echo {
             | Event::Checked { .. }
             | Event::Certified { .. }
             | Event::Keys { .. }
+            | Event::Secrets(_)
             | Event::Checkpoint
             | Event::DiskSize(_)
             | Event::Store(_)

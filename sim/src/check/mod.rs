@@ -130,6 +130,7 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     ("wrong_disk_refused", "another node's disk is rejected unchanged, and a stale copy is fenced"),
     (COSTS, "reads, writes, messages, idle work and queues stay within the bounds of `--cost`"),
     ("levels_kept", "a node is sent and stores nothing above its feature level"),
+    ("stops_in_turn", "the stop lease has one holder, who leaves every log a working majority"),
     ("kafka_loads", "Kafka's rules for loading groups accept every record in __consumer_offsets"),
     ("cordon_obeyed", "a node that is cordoned or being decommissioned gets no new replica"),
     ("mirror_equal", "a copy has its source's record at each offset, and no other"),

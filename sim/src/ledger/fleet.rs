@@ -12,6 +12,10 @@ pub enum Command {
     Stop(u32),
     /// Starts the process with the current peer list; done when it serves.
     Start(u32),
+    /// SIGTERM, without waiting for the process to end.
+    Evict(u32),
+    /// Starts each of two evicted nodes when it has ended; done when both serve.
+    Reschedule([u32; 2]),
     /// Stops the node for good, once the other nodes are healthy.
     Retire(u32),
     /// Takes an unregistered node off the peer list and erases its directory.

@@ -27,6 +27,18 @@ impl World {
                 self.shut_down(id);
                 !self.nodes[id as usize].up
             }
+            Command::Evict(id) => {
+                self.ledger.fleet.parked.insert(id);
+                self.shut_down(id);
+                true
+            }
+            Command::Reschedule(ids) => {
+                let is_back = ids.map(|id| {
+                    let node = &self.nodes[id as usize];
+                    !(node.up && node.stopping) && self.run_command(Command::Start(id))
+                });
+                is_back == [true; 2]
+            }
             // It has been decommissioned meanwhile.
             Command::Start(id) if !self.ledger.fleet.members.contains(&id) => true,
             Command::Start(id) => {

@@ -19,6 +19,8 @@ const CHECK: &str = "levels_kept";
 const LEVELS_FRAME: u8 = 23;
 /// The frames about addresses and throttles, which it may skip too: a join needs level 2.
 const MEMBERSHIP_FRAME: u8 = 70;
+/// The frame of the stop lease, which does without the response of a node that skips it.
+const STOP_FRAME: u8 = 130;
 
 /// What the check remembers.
 #[derive(Clone, Debug, Default)]
@@ -124,7 +126,8 @@ impl World {
 
 fn check_frame(frame: &[u8]) -> Result<(), String> {
     let kind = frame.strip_prefix(&EXTENSION).unwrap_or(frame)[0];
-    if !matches!(kind, 0..=18 | 20..=22 | LEVELS_FRAME | 30 | 40 | 50..=59 | MEMBERSHIP_FRAME) {
+    let is_skipped = matches!(kind, LEVELS_FRAME | MEMBERSHIP_FRAME | STOP_FRAME);
+    if !is_skipped && !matches!(kind, 0..=18 | 20..=22 | 30 | 40 | 50..=59) {
         return Err(format!("a frame of kind {kind}"));
     }
     match Frame::read(Bytes::copy_from_slice(frame)) {

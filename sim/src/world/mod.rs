@@ -43,6 +43,7 @@
 //! | `health` | who leads, and whether a cluster has converged |
 //! | `balancing` | automatic repair and balancing, against true sizes and rates |
 //! | `fleet` | the operator's commands on machines |
+//! | `stops` | who gets the stop lease |
 //! | `guests` | connections and requests of another cluster's mirrors |
 //! | `levels` | what a node of an earlier release is sent and stores |
 //! | `replica_audit` | what each replica holds at rest |
@@ -98,6 +99,7 @@ pub mod scheduled_crashes;
 mod share_audit;
 mod share_costs;
 pub mod stands;
+mod stops;
 pub mod store;
 mod store_audit;
 mod streams_audit;
@@ -204,6 +206,7 @@ pub struct World {
     /// Copies of disks that may come back.
     old_disks: old_disks::OldDisks,
     levels: levels::Levels,
+    stops: stops::Stops,
     meter: costs::Meter,
     audited: change_audit::Audited,
     advances: advances::Advances,
@@ -298,6 +301,7 @@ impl World {
             watermarks: BTreeMap::new(),
             old_disks: old_disks::OldDisks::default(),
             levels: levels::Levels::default(),
+            stops: stops::Stops::default(),
             meter: costs::Meter::default(),
             audited: change_audit::Audited::default(),
             advances: advances::Advances::default(),

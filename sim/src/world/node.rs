@@ -447,6 +447,7 @@ impl World {
             }
         }
         self.count_turn(id);
+        self.follow_stops(id);
         self.tell_stands(id);
         if let Some(what) = self.nodes[id as usize].platter.destroyed() {
             return Err(Failure::new("others_files_kept", format!("node {id}: {what}")));
@@ -466,6 +467,7 @@ impl World {
         for fact in facts.drain(..) {
             trace::add(&mut self.hash, &fact);
             self.marks.see_fact(&fact);
+            self.check_stop(id, &fact)?;
             let kind = match &fact {
                 Fact::HighWatermark { .. } => Kind::Watermark,
                 _ => Kind::Fact,

@@ -37,6 +37,9 @@ pub fn bind(settings: &HttpSettings) -> Result<HttpServer> {
     if let Some(oidc) = &settings.oidc {
         server = server.with_oidc(oidc.clone());
     }
+    if let Some(path) = std::env::var_os("SORDINI_COMMAND_CONFIG") {
+        server = server.with_client_file(path.into());
+    }
     Ok(if settings.admin { server.allow_admin() } else { server })
 }
 

@@ -119,7 +119,7 @@ fn builder(url: &Url, variables: &Variables) -> Result<ClientBuilder> {
         .no_zstd()
         .no_deflate();
     let skips_system = variables.flag(&name("DISABLE_SYSTEM_CERTIFICATES"))?.unwrap_or_default();
-    if let Some(file) = variables.get(&bundle) {
+    if let Some(file) = variables.file(&bundle) {
         let name = format!("{bundle}, {file},");
         let pem = std::fs::read(file).with_context(|| format!("{name} cannot be read"))?;
         return Ok(builder.tls_certs_only(certificates(&name, &pem)?));

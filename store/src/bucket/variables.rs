@@ -6,12 +6,14 @@ use super::dialect::Service;
 use anyhow::{Result, bail};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 /// Not `Debug`, since it has secrets.
 pub(crate) struct Variables {
     pub service: &'static Service,
     all: BTreeMap<String, String>,
     used: RefCell<BTreeSet<String>>,
+    files: RefCell<BTreeSet<PathBuf>>,
     warnings: RefCell<BTreeMap<String, String>>,
 }
 
@@ -28,12 +30,30 @@ impl Variables {
             *value = value.trim().into();
             !value.is_empty()
         });
-        Variables { service, all, used: RefCell::default(), warnings: RefCell::default() }
+        Variables {
+            service,
+            all,
+            used: RefCell::default(),
+            files: RefCell::default(),
+            warnings: RefCell::default(),
+        }
     }
 
     pub fn get(&self, name: &str) -> Option<&str> {
         self.used.borrow_mut().insert(name.into());
         self.all.get(name).map(String::as_str)
+    }
+
+    /// A variable with the path of a file that is read when the store is opened.
+    pub fn file(&self, name: &str) -> Option<&str> {
+        let path = self.get(name)?;
+        self.files.borrow_mut().insert(path.into());
+        Some(path)
+    }
+
+    /// The paths that [`Variables::file`] has returned.
+    pub fn files(&self) -> BTreeSet<PathBuf> {
+        self.files.borrow().clone()
     }
 
     /// The first of these alternatives that is set, with its name.

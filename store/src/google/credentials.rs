@@ -26,7 +26,7 @@ pub(super) fn choose(
     if let Some(json) = variables.get(KEY) {
         return Ok((of_json(json, variables).context(KEY)?, KEY.into()));
     }
-    if let Some(path) = variables.get(FILE) {
+    if let Some(path) = variables.file(FILE) {
         // The value is not shown, since it may be the key itself by mistake.
         let json = read_file(path).with_context(|| {
             format!("{FILE} must name a readable file; JSON itself goes in {KEY}")

@@ -69,6 +69,30 @@ fn a_service_account_signs_a_token_that_openssl_verifies() {
 }
 
 #[test]
+fn a_renewed_credentials_file_is_used_and_a_broken_one_is_not() {
+    let dir = scratch();
+    let [file, token] = ["account", "token"].map(|name| path(dir.path(), name));
+    let (endpoint, requests) = serve(&[(200, TOKEN), (204, ""), (200, TOKEN), (204, "")]);
+    let account = |audience: &str| {
+        let account = json!({
+            "type": "external_account", "audience": audience, "subject_token_type": "jwt",
+            "token_url": format!("{endpoint}/sts"), "credential_source": { "file": token },
+        });
+        account.to_string()
+    };
+    fs::write(&token, "jwt").expect("written");
+    fs::write(&file, account("old")).expect("written");
+    let store = open(GOOGLE, &endpoint, &[(FILE, &file)], false).expect("it opens");
+    assert_eq!(store.files(), [dir.path().join("account")]);
+    for (content, used) in [("{".to_owned(), "audience=old"), (account("new"), "audience=new")] {
+        fs::write(&file, &content).expect("written");
+        assert_eq!(store.reload().is_err(), content == "{");
+        assert_eq!(store.execute(delete()), Ok(StoreOk::Done));
+        assert_has(&Vec::from_iter(requests.try_iter())[0], &[used]);
+    }
+}
+
+#[test]
 fn a_federated_token_is_exchanged_and_may_impersonate() {
     let dir = scratch();
     let file = path(dir.path(), "token");

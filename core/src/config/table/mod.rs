@@ -262,6 +262,11 @@ impl Row {
             || self.name.starts_with("errors.deadletterqueue.")
             || matches!(self.name, "deletion.protection" | "internal.segment.bytes")
             || matches!(self.name, "fetch.pace.us" | "machine.nodes" | "num.disk.read.threads")
+            || self.name == "controlled.shutdown.wait.ms"
+            || matches!(
+                self.name,
+                "ssl.keystore.certificate.location" | "ssl.keystore.key.location"
+            )
             || self.name.starts_with("journal.")
             || self.name.starts_with("mirror.")
             || self.name.starts_with("rest.")

@@ -40,6 +40,7 @@ impl Frame {
             | Frame::WantMetadataEnd { .. }
             | Frame::MetadataEnd { .. }
             | Frame::Rebuild { .. }
+            | Frame::Stop(_)
             | Frame::Listeners(_) => FeatureLevel::BASE,
             Frame::LedVersion { .. } | Frame::Unclean(_) => FeatureLevel::UNCLEAN_ELECTION,
             Frame::TieredLog { .. } => FeatureLevel::TIERING,

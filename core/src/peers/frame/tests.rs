@@ -169,6 +169,10 @@ fn all() -> Vec<Frame> {
             }],
             node: Some(NodeReport { free_bytes: 1 << 40, errors: 3, ..Default::default() }),
         }))),
+        Frame::Stop(StopMessage::Request(5)),
+        Frame::Stop(StopMessage::Release(6)),
+        Frame::Stop(StopMessage::Promise(7)),
+        Frame::Stop(StopMessage::Refusal(8)),
         Frame::Store(StoreView { process: 1, token: 2, result: (3, true), ..Default::default() }),
         Frame::Listeners(Listeners(vec![("IN".into(), Endpoint { host: "a".into(), port: 1 })])),
         Frame::Leader(LeaderReport { log, epoch: 5, version: 2, isr: vec![NodeId(1), NodeId(3)] }),
@@ -249,7 +253,7 @@ fn a_released_frame_keeps_its_feature_level() {
         let head = frame.head(0).split_off(4);
         let level = match head.strip_prefix(&EXTENSION).unwrap_or(&head[..]) {
             [29, ..] | [120, 3, ..] => 5,
-            [0..=18 | 20..=23 | 40 | 50..=59 | 70, ..] | [30, 1..=5, ..] => 1,
+            [0..=18 | 20..=23 | 40 | 50..=59 | 70 | 130, ..] | [30, 1..=5, ..] => 1,
             [90 | 91, ..] => 2,
             [19 | 100, ..] | [30, 6, 0..=8, ..] => 3,
             _ => 4,

@@ -116,6 +116,18 @@ fn a_token_stands_for_its_owner_but_cannot_extend_itself() {
 }
 
 #[test]
+fn a_renewed_key_ends_the_earlier_tokens_and_signs_new_ones() {
+    let rig = &mut alice(&KEY);
+    let old = issue(rig);
+    let mut given = rig.shard.node().config().given.clone();
+    given.insert(KEY[0].0.into(), "another".into());
+    let config = crate::config::broker::BrokerConfig::new(given).unwrap();
+    rig.turn(Event::Secrets(Box::new(crate::auth::renewal::Renewal::new(&config, [0; 32]))));
+    let new = issue(rig);
+    assert_eq!([Some(&old), Some(&new), None].map(|token| log_in(rig, token)), [false, true, true]);
+}
+
+#[test]
 fn a_token_ends_at_its_time_or_when_it_is_revoked() {
     let rig = &mut alice(&KEY);
     let [renewed, forgotten, revoked] = [issue(rig), issue(rig), issue(rig)];

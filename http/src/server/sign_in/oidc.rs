@@ -3,6 +3,7 @@
 //! The ID token is not used: the brokers verify the access token, as they do a Kafka client's.
 
 use anyhow::{Context, Result, ensure};
+use sordini_broker::Monitor;
 use sordini_broker::config::OidcSettings;
 use sordini_client::oauth::oauth2::basic::{BasicClient, BasicTokenResponse};
 use sordini_client::oauth::oauth2::{
@@ -25,6 +26,7 @@ type Client = BasicClient<EndpointSet, EndpointNotSet, EndpointNotSet, EndpointN
 /// The console as a client of a provider.
 pub struct Oidc {
     settings: OidcSettings,
+    monitor: Monitor,
     redirect: RedirectUrl,
     http: Http,
     discovered: Mutex<Option<(Instant, Provider)>>,
@@ -45,14 +47,14 @@ pub struct Tokens {
 
 impl Oidc {
     /// Does not contact the provider, so that its outage cannot keep a node from starting.
-    pub fn new(settings: OidcSettings) -> Result<Oidc> {
+    pub fn new(settings: OidcSettings, monitor: Monitor) -> Result<Oidc> {
         if !settings.issuer.starts_with("https:") {
             tracing::warn!("http.oidc.issuer lacks https, so tokens travel in clear text");
         }
         let redirect = RedirectUrl::new(settings.redirect_url.clone());
         let redirect = redirect.context("invalid http.oidc.redirect.url")?;
         let http = Http::new(settings.trust.clone());
-        Ok(Oidc { settings, redirect, http, discovered: Mutex::default() })
+        Ok(Oidc { settings, monitor, redirect, http, discovered: Mutex::default() })
     }
 
     /// Where a sign-in begins: on the redirect URL's host, which must get the cookie back.
@@ -135,7 +137,8 @@ impl Oidc {
             .set_auth_uri(login.context("http.oidc.issuer has no authorization endpoint")?)
             .set_token_uri(provider.token_endpoint)
             .set_redirect_uri(self.redirect.clone());
-        Ok(match self.settings.client_secret.clone() {
+        let initial = self.settings.client_secret.as_deref();
+        Ok(match self.monitor.http_secret(OidcSettings::CLIENT_SECRET, initial) {
             Some(secret) => client.set_client_secret(ClientSecret::new(secret)),
             None => client,
         })

@@ -19,6 +19,9 @@ pub const PROCEDURES: [&str; 9] = [
     "replace",
 ];
 
+/// Two nodes get SIGTERM together, which is safe only with `controlled.shutdown.wait.ms`.
+pub const EVICT: &str = "evict";
+
 /// A dynamic config; without a value it is deleted.
 #[derive(Clone, Debug)]
 pub struct Setting {
@@ -61,7 +64,7 @@ pub fn choose(does: &[&str], fleet: &mut Fleet, topic: &str, chance: &mut Chance
     let may_shrink = members.len() as u32 > fleet.replicas.max(3);
     let has_spare_room = members.len() as u32 > fleet.replicas;
     let is_possible = |name: &&&str| match **name {
-        "restart" => true,
+        "restart" | EVICT => true,
         "resize" => spare.is_some() || may_shrink,
         _ if !fleet.can_resize => false,
         "join" => spare.is_some(),
@@ -80,6 +83,13 @@ pub fn choose(does: &[&str], fleet: &mut Fleet, topic: &str, chance: &mut Chance
     match (name, spare) {
         ("restart", _) => {
             fleet.commands.extend(restarts);
+            Vec::new()
+        }
+        (EVICT, _) => {
+            let first = chance.below(members.len() as u64) as usize;
+            let pair = [members[first], members[(first + 1) % members.len()]];
+            fleet.commands.extend(pair.map(Command::Evict));
+            fleet.commands.push_back(Command::Reschedule(pair));
             Vec::new()
         }
         ("resize", Some(spare)) => {
