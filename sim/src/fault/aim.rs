@@ -14,9 +14,10 @@ use super::Hit;
 use crate::chance::Chance;
 use crate::heap::MS;
 use crate::platter::{NodeId, Platter, Role, Spot};
-use crate::scenario::{BadInput, Parameter, Params};
+use crate::scenario::{BadInput, Parameter, Params, keys};
 use crate::world::World;
 use sordini_btree::BTreeSet;
+use toml::Table;
 
 /// Names of what can be struck.
 pub const ROLES: &[&str] = &["journal", "segment", "index", "checkpoint", "any", "owner"];
@@ -66,21 +67,23 @@ impl Aim {
 
     /// Draws the lines of the parameters.
     pub fn draw(chance: &mut Chance) -> String {
+        Aim::values(chance).to_string()
+    }
+
+    pub(super) fn values(chance: &mut Chance) -> Table {
         Aim::draw_of(chance, ROLES)
     }
 
     /// The same for a fault that needs two places. Plates have a page each, all at the same place.
     pub fn draw_for_two(chance: &mut Chance) -> String {
-        Aim::draw_of(chance, &ROLES[..ROLES.len() - 1])
+        Aim::draw_of(chance, &ROLES[..ROLES.len() - 1]).to_string()
     }
 
-    fn draw_of(chance: &mut Chance, roles: &[&str]) -> String {
+    fn draw_of(chance: &mut Chance, roles: &[&str]) -> Table {
         let role = chance.pick(roles);
         let spots = chance.pick(&[1, 1, 3, 10]);
         let [even, restart, stays] = [(); 3].map(|()| chance.odds(1, 2));
-        format!(
-            "role = \"{role}\"\nspots = {spots}\neven = {even}\nrestart = {restart}\nstays = {stays}\n"
-        )
+        keys!(role = role, spots = spots, even = even, restart = restart, stays = stays)
     }
 
     /// Has `lay` damage as many places as wanted: it is given one, and what it needs, and says whether it could. False

@@ -6,9 +6,10 @@
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::platter::{self, Harm, Verb};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -16,7 +17,7 @@ pub const ROW: Row = Row {
     about: "files and directories cannot be removed",
     parameters: &[("verb", "\"any\"", "operation: any, unlink, rmdir or rename")],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 const NAMES: &[&str] = &["any", "unlink", "rmdir", "rename"];
@@ -32,8 +33,8 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     })))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    format!("verb = \"{}\"\n", chance.pick(NAMES))
+fn draw(chance: &mut Chance) -> Table {
+    keys!(verb = chance.pick(NAMES))
 }
 
 impl Fault for CleanupFails {

@@ -5,9 +5,10 @@
 
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -15,7 +16,7 @@ pub const ROW: Row = Row {
     about: "the wall and monotonic clocks run too fast or too slow",
     parameters: &[("ppm", "1000", "drift in parts per million; negative is slow")],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -27,8 +28,8 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(ClockDrift { ppm: params.signed("ppm", 20_000_000)?.unwrap_or(1000) }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    format!("ppm = {}\n", chance.pick(&[-800_000, -100_000, -200, 200, 100_000, 2_000_000]))
+fn draw(chance: &mut Chance) -> Table {
+    keys!(ppm = chance.pick(&[-800_000, -100_000, -200, 200, 100_000, 2_000_000]))
 }
 
 fn drift(world: &mut World, node: u32, ppm: i64) {

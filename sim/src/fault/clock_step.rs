@@ -6,9 +6,10 @@
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::heap::{MS, SECOND};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -16,7 +17,7 @@ pub const ROW: Row = Row {
     about: "the wall clock jumps, and later jumps back",
     parameters: &[("by", "\"1h\"", "size of the jump"), ("back", "false", "jump backwards first")],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -30,9 +31,9 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(ClockStep { by_ms: if back { -by } else { by } }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let by = chance.pick(&["1ms", "2s", "10m", "59m", "2h", "200h", "200h", "9000h"]);
-    format!("by = \"{by}\"\nback = {}\n", chance.odds(1, 2))
+    keys!(by = by, back = chance.odds(1, 2))
 }
 
 impl Fault for ClockStep {

@@ -4,9 +4,10 @@
 
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -14,7 +15,7 @@ pub const ROW: Row = Row {
     about: "connections are reset with requests and responses in flight",
     parameters: &[("share", "2", "reset one in N of the node's connections")],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -26,8 +27,8 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(ConnReset { share: params.number("share", 1..100)?.unwrap_or(2) }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    format!("share = {}\n", chance.pick(&[1, 2, 4]))
+fn draw(chance: &mut Chance) -> Table {
+    keys!(share = chance.pick(&[1, 2, 4]))
 }
 
 impl Fault for ConnReset {

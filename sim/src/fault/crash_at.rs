@@ -13,11 +13,12 @@ use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::heap::{MS, Nanos};
 use crate::platter::{Role, Verb};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Keys, Params, keys};
 use crate::world::World;
 use crate::world::scheduled_crashes::{CrashPoint, End};
 use std::ops::Range;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -42,7 +43,7 @@ pub const ROW: Row = Row {
         ("then", "", "uptime before each further power loss, until the fault ends"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 const VERBS: &[&str] = &[
@@ -158,18 +159,15 @@ impl Moment {
     }
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     if chance.odds(1, 2) {
-        return "verb = \"drawn\"\n".into();
+        return keys!(verb = "drawn");
     }
     // Only what there is: else most would wait for ever.
     let (verb, role) = chance.pick(SENSITIVE);
     let spare = if chance.odds(1, 2) { 0 } else { chance.below(40) };
-    let then = chance.pick(&["", "", "then = \"2ms..80ms\"\n", "then = \"50ms..1s\"\n"]);
-    format!(
-        "verb = \"{verb}\"\nrole = \"{role}\"\nspare = {spare}\nend = \"{}\"\n{then}",
-        chance.pick(CRUEL)
-    )
+    let then = *chance.pick(&[None, None, Some("2ms..80ms"), Some("50ms..1s")]);
+    keys!(verb = verb, role = role, spare = spare, end = chance.pick(CRUEL)).maybe("then", then)
 }
 
 impl Fault for CrashAt {

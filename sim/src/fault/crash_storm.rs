@@ -8,11 +8,12 @@
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::heap::{MS, Nanos};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use crate::world::scheduled_crashes::{CrashPlan, Lasts};
 use std::ops::Range;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -25,7 +26,7 @@ pub const ROW: Row = Row {
         ("rest", "\"1ms..50ms\"", "downtime before each restart"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -48,16 +49,16 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    let lasts = chance.pick(&[
-        "operations = \"0..20\"",
-        "operations = \"0..60\"",
-        "operations = \"0..300\"",
-        "every = \"1ms..20ms\"",
-        "every = \"50ms..2s\"",
+fn draw(chance: &mut Chance) -> Table {
+    let (unit, lasts) = *chance.pick(&[
+        ("operations", "0..20"),
+        ("operations", "0..60"),
+        ("operations", "0..300"),
+        ("every", "1ms..20ms"),
+        ("every", "50ms..2s"),
     ]);
     let rest = chance.pick(&["1ms..50ms", "1ms..50ms", "100ms..1s"]);
-    format!("{lasts}\npower = {}\nrest = \"{rest}\"\n", chance.pick(&[0, 8, 16]))
+    keys!([unit] = lasts, rest = rest, power = chance.pick(&[0, 8, 16]))
 }
 
 impl Fault for CrashStorm {

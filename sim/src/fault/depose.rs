@@ -9,12 +9,13 @@
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::heap::{MS, Nanos};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use crate::world::wires::{Effect, LinkFault};
 use sordini_log::disk::Lane;
 use std::ops::Range;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -25,7 +26,7 @@ pub const ROW: Row = Row {
         ("linger", "\"100ms..2500ms\"", "further delay after the links recover"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 const HOLDS: &[&str] = &["nothing", "workers", "reads"];
@@ -49,7 +50,7 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let (target, trigger, holds) = chance.pick(&[
         ("leader", "uncommitted", "nothing"),
         ("leader", "marker", "nothing"),
@@ -59,7 +60,7 @@ fn draw(chance: &mut Chance) -> String {
         ("coordinator", "read", "reads"),
         ("controller", "uncommitted", "nothing"),
     ]);
-    format!("where = \"{target}\"\nwhile = \"{trigger}\"\nholds = \"{holds}\"\n")
+    keys!(where = target, while = trigger, holds = holds)
 }
 
 impl Fault for Depose {

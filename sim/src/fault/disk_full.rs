@@ -4,9 +4,10 @@
 
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -14,7 +15,7 @@ pub const ROW: Row = Row {
     about: "the disk is temporarily full",
     parameters: &[("left", "0", "bytes that remain free")],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -26,8 +27,8 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(DiskFull { left: params.number("left", 0..1 << 40)?.unwrap_or(0) }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    format!("left = {}\n", chance.pick(&[0, 1000, 50_000]))
+fn draw(chance: &mut Chance) -> Table {
+    keys!(left = chance.pick(&[0, 1000, 50_000]))
 }
 
 impl Fault for DiskFull {

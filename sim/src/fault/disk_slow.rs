@@ -4,9 +4,10 @@
 
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -14,7 +15,7 @@ pub const ROW: Row = Row {
     about: "disk latency is multiplied",
     parameters: &[("factor", "20", "latency multiplier")],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -26,8 +27,8 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(DiskSlow { factor: params.number("factor", 2..100_000)?.unwrap_or(20) }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    format!("factor = {}\n", chance.pick(&[5, 20, 200, 2000]))
+fn draw(chance: &mut Chance) -> Table {
+    keys!(factor = chance.pick(&[5, 20, 200, 2000]))
 }
 
 impl Fault for DiskSlow {

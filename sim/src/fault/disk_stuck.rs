@@ -6,10 +6,11 @@
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::platter::Role;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use sordini_log::disk::Lane;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -20,7 +21,7 @@ pub const ROW: Row = Row {
         ("file", "", "journal, checkpoint, segment or index; overrides lane"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 const ALL: [Lane; 3] = [Lane::Journal, Lane::Store, Lane::Reads];
@@ -49,10 +50,10 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(DiskStuck { lanes: if file.is_none() { lanes } else { Vec::new() }, file }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     match chance.odds(1, 3) {
-        true => format!("file = \"{}\"\n", chance.pick(FILES)),
-        false => format!("lane = \"{}\"\n", chance.pick(LANES)),
+        true => keys!(file = chance.pick(FILES)),
+        false => keys!(lane = chance.pick(LANES)),
     }
 }
 

@@ -8,9 +8,10 @@
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::platter::{self, Harm, Role, Verb};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -29,7 +30,7 @@ pub const ROW: Row = Row {
         ("lasting", "false", "fail every matching operation until the fault ends"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 const VERBS: &[&str] = &["write", "sync", "name", "create", "cut", "read", "find", "any", "drawn"];
@@ -103,16 +104,18 @@ fn place(chance: &mut Chance) -> (&'static str, &'static str) {
     }
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     if chance.odds(1, 2) {
-        return "verb = \"drawn\"\n".into();
+        return keys!(verb = "drawn");
     }
     let (verb, role) = place(chance);
     let error = if chance.odds(1, 4) { "full" } else { "io" };
-    format!(
-        "verb = \"{verb}\"\nrole = \"{role}\"\nerror = \"{error}\"\nspare = {}\nlasting = {}\n",
-        chance.below(4),
-        chance.odds(1, 3)
+    keys!(
+        verb = verb,
+        role = role,
+        error = error,
+        spare = chance.below(4),
+        lasting = chance.odds(1, 3)
     )
 }
 

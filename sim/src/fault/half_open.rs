@@ -5,9 +5,10 @@
 
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -18,7 +19,7 @@ pub const ROW: Row = Row {
         ("share", "2", "affect one in N of the node's connections"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 const ENDS: &[&str] = &["client", "node"];
@@ -34,8 +35,8 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(HalfOpen { client, share: params.number("share", 1..100)?.unwrap_or(2) }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    format!("gone = \"{}\"\nshare = {}\n", chance.pick(ENDS), chance.pick(&[1, 2, 4]))
+fn draw(chance: &mut Chance) -> Table {
+    keys!(gone = chance.pick(ENDS), share = chance.pick(&[1, 2, 4]))
 }
 
 impl Fault for HalfOpen {

@@ -5,9 +5,10 @@
 use super::aim::{self, Aim};
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Keys, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -23,7 +24,7 @@ pub const ROW: Row = Row {
         ("sector", "false", "lose one sector instead of a whole page"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -37,8 +38,8 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(LostWrite { aim: Aim::read(params)?, sector }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    format!("{}sector = {}\n", Aim::draw(chance), chance.odds(1, 3))
+fn draw(chance: &mut Chance) -> Table {
+    Aim::values(chance).and(keys!(sector = chance.odds(1, 3)))
 }
 
 impl Fault for LostWrite {

@@ -5,9 +5,10 @@
 
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -15,7 +16,7 @@ pub const ROW: Row = Row {
     about: "client traffic stalls, then arrives at once, reordered between connections",
     parameters: &[("way", "\"both\"", "direction, seen from the node: both, in or out")],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 const WAYS: &[&str] = &["both", "in", "out"];
@@ -31,8 +32,8 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(NetClog { inward: way != 2, outward: way != 1 }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    format!("way = \"{}\"\n", chance.pick(WAYS))
+fn draw(chance: &mut Chance) -> Table {
+    keys!(way = chance.pick(WAYS))
 }
 
 impl Fault for NetClog {

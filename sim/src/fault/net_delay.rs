@@ -6,9 +6,10 @@
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::heap::{MS, Nanos};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::{Node, World};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -19,7 +20,7 @@ pub const ROW: Row = Row {
         ("shape", "\"exponential\"", "distribution: constant, exponential or tail"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 const SHAPES: &[&str] = &["constant", "exponential", "tail"];
@@ -35,9 +36,9 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(NetDelay { by: params.time("by")?.unwrap_or(20 * MS), shape }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let by = chance.pick(&["2ms", "20ms", "200ms", "1s"]);
-    format!("by = \"{by}\"\nshape = \"{}\"\n", chance.pick(SHAPES))
+    keys!(by = by, shape = chance.pick(SHAPES))
 }
 
 impl NetDelay {

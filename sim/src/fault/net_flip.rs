@@ -7,9 +7,10 @@
 
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -17,7 +18,7 @@ pub const ROW: Row = Row {
     about: "bits flip in records on their way to the broker",
     parameters: &[("count", "3", "number of corrupted requests")],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -29,8 +30,8 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(NetFlip { count: params.number("count", 1..1000)?.unwrap_or(3) as u32 }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    format!("count = {}\n", chance.pick(&[1, 3, 20]))
+fn draw(chance: &mut Chance) -> Table {
+    keys!(count = chance.pick(&[1, 3, 20]))
 }
 
 impl Fault for NetFlip {

@@ -5,9 +5,10 @@
 
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -18,7 +19,7 @@ pub const ROW: Row = Row {
         ("api", "", "instead, stall the next request of this API, such as EndTxn"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 /// The APIs whose late requests could undo or repeat something, with their keys.
@@ -51,10 +52,10 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(NetHold { share: share.unwrap_or(2), api }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     match chance.odds(1, 3) {
-        true => format!("api = \"{}\"\n", chance.pick(APIS).0),
-        false => format!("share = {}\n", chance.pick(&[1, 2, 4])),
+        true => keys!(api = chance.pick(APIS).0),
+        false => keys!(share = chance.pick(&[1, 2, 4])),
     }
 }
 

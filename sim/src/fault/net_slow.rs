@@ -5,9 +5,10 @@
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::heap::SECOND;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -15,7 +16,7 @@ pub const ROW: Row = Row {
     about: "bandwidth is limited in both directions",
     parameters: &[("rate", "20000", "bytes per second")],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -28,8 +29,8 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(NetSlow { byte_ns: SECOND / rate }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    format!("rate = {}\n", chance.pick(&[2_000, 20_000, 200_000]))
+fn draw(chance: &mut Chance) -> Table {
+    keys!(rate = chance.pick(&[2_000, 20_000, 200_000]))
 }
 
 impl Fault for NetSlow {

@@ -10,11 +10,12 @@ use super::target::Target;
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::heap::SECOND;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Keys, Params, keys};
 use crate::world::World;
 use crate::world::wires::{Effect, LinkFault};
 use sordini_core::seam::Lane;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -34,7 +35,7 @@ pub const ROW: Row = Row {
         ("rate", "20000", "with effect slow: bytes per second"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 const EFFECTS: &[&str] = &["cut", "drop", "stall", "reset", "slow", "hang"];
@@ -80,18 +81,12 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(PeerLink { effect, shape, outbound: way != "in", inbound: way != "out", lane }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let (effect, shape) = (*chance.pick(EFFECTS), chance.pick(SHAPES));
     let way = chance.pick(&["both", "both", "out", "in"]);
     let connection = chance.pick(&["both", "both", "control", "records"]);
-    let rate = match effect {
-        "slow" => format!("rate = {}\n", chance.pick(&[2_000, 20_000, 200_000])),
-        _ => String::new(),
-    };
-    format!(
-        "effect = \"{effect}\"\nshape = \"{shape}\"\nway = \"{way}\"\n\
-         connection = \"{connection}\"\n{rate}"
-    )
+    let rate = (effect == "slow").then(|| *chance.pick(&[2_000, 20_000, 200_000]));
+    keys!(effect = effect, shape = shape, way = way, connection = connection).maybe("rate", rate)
 }
 
 impl PeerLink {

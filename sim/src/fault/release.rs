@@ -3,9 +3,10 @@
 
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::{Death, World};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -13,7 +14,7 @@ pub const ROW: Row = Row {
     about: "a node is upgraded, or temporarily rolled back to feature level 1",
     parameters: &[("to", "\"previous\"", "the release: previous or latest")],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -26,8 +27,8 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(Release { is_rollback }))
 }
 
-fn draw(_: &mut Chance) -> String {
-    "to = \"previous\"\n".to_owned()
+fn draw(_: &mut Chance) -> Table {
+    keys!(to = "previous")
 }
 
 fn restart(world: &mut World, node: u32) {

@@ -10,10 +10,11 @@ use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::heap::MS;
 use crate::platter::Damaged;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use sordini_log::disk::{FileName, LogFile};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -21,7 +22,7 @@ pub const ROW: Row = Row {
     about: "a segment file, its tail, its indexes or its directory are gone after a restart",
     parameters: &[("what", "\"segment\"", "segment, tail, indexes or directory")],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,8 +40,8 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(all[params.choice("what", NAMES)?.unwrap_or(0)]))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    format!("what = \"{}\"\n", chance.pick(NAMES))
+fn draw(chance: &mut Chance) -> Table {
+    keys!(what = chance.pick(NAMES))
 }
 
 impl Fault for Missing {

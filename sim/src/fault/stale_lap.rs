@@ -7,9 +7,10 @@ use super::aim::{self, Aim};
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::platter::Role;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -17,7 +18,7 @@ pub const ROW: Row = Row {
     about: "a journal commit batch reverts to its contents before the last wraparound",
     parameters: &[aim::SPOTS, aim::EVEN, aim::RESTART, aim::STAYS, aim::BESIDE],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -29,9 +30,9 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(StaleLap { aim: Aim::read(params)?.on(&[Role::Journal]) }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let (restart, stays) = (chance.odds(3, 4), chance.odds(1, 2));
-    format!("spots = {}\nrestart = {restart}\nstays = {stays}\n", chance.pick(&[1, 1, 3]))
+    keys!(spots = chance.pick(&[1, 1, 3]), restart = restart, stays = stays)
 }
 
 impl Fault for StaleLap {

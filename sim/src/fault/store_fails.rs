@@ -5,10 +5,11 @@
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::heap::MS;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use crate::world::store::{StoreFault, Trouble};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -24,7 +25,7 @@ pub const ROW: Row = Row {
         ("all", "false", "affect the requests of all nodes"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 const KINDS: [(&str, &[Trouble]); 6] = [
@@ -51,9 +52,9 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let (how, percent) = (chance.pick(&KINDS).0, *chance.pick(&[20, 50, 100]));
-    format!("how = \"{how}\"\npercent = {percent}\nall = {}\n", chance.odds(2, 3))
+    keys!(how = how, percent = percent, all = chance.odds(2, 3))
 }
 
 impl Fault for StoreFails {

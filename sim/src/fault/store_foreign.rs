@@ -4,7 +4,7 @@
 
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::store::objects::Kind;
 use crate::world::World;
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use sordini_core::metadata::TopicId;
 use sordini_core::metadata::remote::{ChunkName, CutId, Heartbeat, Owner};
 use sordini_log::Offset;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -23,7 +24,7 @@ pub const ROW: Row = Row {
         "keys that resemble the cluster's own, or a cluster whose prefix is inside this one's",
     )],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 const WHAT: [&str; 2] = ["keys", "cluster"];
@@ -37,8 +38,8 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(StoreForeign { is_cluster: params.choice("what", &WHAT)? == Some(1) }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    format!("what = \"{}\"\n", chance.pick(&WHAT))
+fn draw(chance: &mut Chance) -> Table {
+    keys!(what = chance.pick(&WHAT))
 }
 
 impl Fault for StoreForeign {

@@ -5,11 +5,12 @@
 
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::store::objects::Kind;
 use crate::world::World;
 use crate::world::store::{Lie, Lying};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -26,7 +27,7 @@ pub const ROW: Row = Row {
         ("then", "\"stays\"", "what a put has lost stays so, or is remedied (by `sordini store`)"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 const LIES: [(&str, Lie); 5] = [
@@ -55,10 +56,10 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(StoreLies { lying, is_remedied }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let (how, percent) = (*chance.pick(&["put", "delete", "list"]), *chance.pick(&[20, 50, 100]));
     let what = if how == "put" { chance.pick(&Kind::ALL).0 } else { "everything" };
-    format!("how = \"{how}\"\nwhat = \"{what}\"\npercent = {percent}\nthen = \"remedied\"\n")
+    keys!(how = how, what = what, percent = percent, then = "remedied")
 }
 
 impl Fault for StoreLies {

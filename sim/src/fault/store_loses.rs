@@ -4,11 +4,12 @@
 
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Keys, Params, keys};
 use crate::store::objects::Kind;
 use crate::world::World;
 use crate::world::store::Damage;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -21,7 +22,7 @@ pub const ROW: Row = Row {
         ("then", "\"stays\"", "stays, put_back (at its end) or remedied (by `sordini store`)"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -38,10 +39,10 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(StoreLoses { damage, is_put_back: then == Some(1), is_remedied: then == Some(2) }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let what = if chance.odds(1, 3) { "chunk" } else { chance.pick(&Kind::ALL).0 };
     let then = *chance.pick(&["put_back", "remedied", "remedied"]);
-    format!("what = \"{what}\"\n{}then = \"{then}\"\n", Damage::draw(chance))
+    keys!(what = what, then = then).and(Damage::values(chance))
 }
 
 impl Fault for StoreLoses {

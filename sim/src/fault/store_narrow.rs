@@ -4,9 +4,10 @@
 
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -17,7 +18,7 @@ pub const ROW: Row = Row {
         ("all", "false", "every node has such a link"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -33,9 +34,9 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let rate = *chance.pick(&[2000, 20_000, 250_000]);
-    format!("bytes_per_s = {rate}\nall = {}\n", chance.odds(1, 2))
+    keys!(bytes_per_s = rate, all = chance.odds(1, 2))
 }
 
 impl Fault for StoreNarrow {

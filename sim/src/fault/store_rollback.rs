@@ -4,9 +4,10 @@
 
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -18,7 +19,7 @@ pub const ROW: Row = Row {
         "what is lost stays so, or is remedied (by `sordini store`)",
     )],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -31,8 +32,8 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(StoreRollback { is_remedied }))
 }
 
-fn draw(_: &mut Chance) -> String {
-    "then = \"remedied\"\n".into()
+fn draw(_: &mut Chance) -> Table {
+    keys!(then = "remedied")
 }
 
 impl Fault for StoreRollback {

@@ -13,10 +13,11 @@ use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::heap::MS;
 use crate::platter::{self, Harm};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use crate::world::scheduled_crashes::{CrashPoint, End};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -31,7 +32,7 @@ pub const ROW: Row = Row {
         ("stays", "false", "keep the damage after all faults end"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -55,14 +56,15 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let (forgets, stays) = (chance.odds(1, 2), chance.odds(1, 2));
-    format!(
-        "role = \"{}\"\nspare = {}\nsyncs = {}\npower = {}\nforgets = {forgets}\nstays = {stays}\n",
-        chance.pick(ROLES),
-        chance.below(10),
-        chance.pick(&[1, 3, 30, 1000]),
-        1 + chance.below(40),
+    keys!(
+        role = chance.pick(ROLES),
+        spare = chance.below(10),
+        syncs = chance.pick(&[1, 3, 30, 1000]),
+        power = 1 + chance.below(40),
+        forgets = forgets,
+        stays = stays
     )
 }
 

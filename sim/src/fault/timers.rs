@@ -5,9 +5,10 @@
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::heap::{MS, Nanos};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::World;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -18,7 +19,7 @@ pub const ROW: Row = Row {
         ("early", "false", "fire timers early"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -33,10 +34,10 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(Timers { late, early }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     match chance.odds(1, 3) {
-        true => "early = true\n".into(),
-        false => format!("late = \"{}\"\n", chance.pick(&["100us", "5ms", "200ms", "2s"])),
+        true => keys!(early = true),
+        false => keys!(late = chance.pick(&["100us", "5ms", "200ms", "2s"])),
     }
 }
 

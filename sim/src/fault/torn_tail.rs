@@ -10,9 +10,10 @@
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::platter::{Fates, Tail};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::world::{Death, World};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -23,7 +24,7 @@ pub const ROW: Row = Row {
         ("over", "false", "also corrupt journal blocks being overwritten"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Debug)]
@@ -42,8 +43,8 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     Ok(Arc::new(TornTail { tail }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    format!("garbage = {}\nover = {}\n", chance.odds(2, 3), chance.odds(1, 2))
+fn draw(chance: &mut Chance) -> Table {
+    keys!(garbage = chance.odds(2, 3), over = chance.odds(1, 2))
 }
 
 impl Fault for TornTail {

@@ -14,7 +14,7 @@ use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::ledger::configs::Value;
 use crate::ledger::{Ledger, TopicNo};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use sordini_core::config::table;
 use sordini_wire::message::Message;
 use sordini_wire::message::alter_configs::{
@@ -29,6 +29,7 @@ use sordini_wire::message::incremental_alter_configs::{
 };
 use sordini_wire::primitive::{Reader, Str};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -39,7 +40,7 @@ pub const ROW: Row = Row {
         ("lists", "false", "name several keys per request"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 /// Kafka's number for topics among resources.
@@ -106,11 +107,11 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     Ok(Arc::new(Configs { keys: keys.into(), lists, at_hand: Single::default() }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let all: Vec<&str> = all().collect();
     let some = (0..1 + chance.below(5)).map(|_| *chance.pick(&all)).collect::<Vec<_>>().join(" ");
     let keys = if chance.odds(1, 3) { "all".to_owned() } else { some };
-    format!("keys = \"{keys}\"\nlists = {}\n", chance.odds(3, 4))
+    keys!(keys = keys, lists = chance.odds(3, 4))
 }
 
 impl Load for Configs {

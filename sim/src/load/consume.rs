@@ -13,11 +13,12 @@ use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
 use crate::ledger::{Known, Ledger, Part, Place, TopicNo};
 use crate::routing::Destination;
-use crate::scenario::{BadInput, Params, rack};
+use crate::scenario::{BadInput, Params, keys, rack};
 use sordini_wire::message::Message;
 use sordini_wire::message::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use sordini_wire::primitive::{Reader, Str};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -25,7 +26,7 @@ pub const ROW: Row = Row {
     about: "a consumer with manual assignment; reads every partition from the beginning",
     parameters: &[("wait", "\"5ms\"", "fetch.max.wait.ms")],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Clone, Debug)]
@@ -60,8 +61,8 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    format!("wait = \"{}\"\n", chance.pick(&["0ms", "5ms", "500ms", "10s"]))
+fn draw(chance: &mut Chance) -> Table {
+    keys!(wait = chance.pick(&["0ms", "5ms", "500ms", "10s"]))
 }
 
 impl Load for Consume {

@@ -18,7 +18,7 @@ use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::Part;
 use crate::ledger::groups::{CONSUMER, GroupPart, MIXED};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use sordini_btree::BTreeMap;
 use sordini_wire::message::Message;
 use sordini_wire::message::consumer_group_describe::{
@@ -37,6 +37,7 @@ use sordini_wire::message::offset_fetch::{
 };
 use sordini_wire::primitive::{Reader, Str, Uuid};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -58,7 +59,7 @@ pub const ROW: Row = Row {
         RECONNECTS,
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 /// What is done next as a member.
@@ -163,14 +164,17 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    let (group, is_static, loses) = (chance.below(3), chance.odds(1, 4), chance.pick(&[0, 20]));
-    let (pipelines, stalls) = (chance.pick(&[0, 50]), chance.pick(&[0, 0, 3]));
-    let (omits_instance, keeps_id) = (chance.odds(1, 2), chance.odds(1, 2));
-    format!(
-        "group = {group}\nstatic = {is_static}\nloses = {loses}\npipelines = {pipelines}\n\
-         stalls = {stalls}\nomits_instance = {omits_instance}\nkeeps_id = {keeps_id}\n"
-    ) + &super::draw_reconnects(chance)
+fn draw(chance: &mut Chance) -> Table {
+    keys!(
+        group = chance.below(3),
+        static = chance.odds(1, 4),
+        loses = chance.pick(&[0, 20]),
+        pipelines = chance.pick(&[0, 50]),
+        stalls = chance.pick(&[0, 0, 3]),
+        omits_instance = chance.odds(1, 2),
+        keeps_id = chance.odds(1, 2),
+        reconnects = chance.odds(1, 2),
+    )
 }
 
 impl Load for Member {

@@ -12,13 +12,14 @@ use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::ledger::{Known, Part};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use sordini_wire::message::delete_records::{
     DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsRequest,
     DeleteRecordsResponse, DeleteRecordsTopic,
 };
 use sordini_wire::primitive::{Reader, Str};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -29,7 +30,7 @@ pub const ROW: Row = Row {
         ("lists", "false", "name several partitions per request"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 /// No log of a run reaches this offset.
@@ -56,9 +57,9 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     Ok(Arc::new(DeleteRecords { most, lists, at_hand: Single::default() }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let (most, lists) = (chance.pick(&[5, 20, 300]), chance.odds(3, 4));
-    format!("most = {most}\nlists = {lists}\n")
+    keys!(most = most, lists = lists)
 }
 
 impl Load for DeleteRecords {

@@ -19,7 +19,7 @@ use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::groups::TRANSACTIONS;
 use crate::ledger::transactions::Copying;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use sordini_btree::BTreeMap;
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
@@ -44,6 +44,7 @@ use sordini_wire::message::txn_offset_commit::{
 use sordini_wire::primitive::{Reader, Str, Uuid};
 use std::ops::Range;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -57,7 +58,7 @@ pub const ROW: Row = Row {
         RECONNECTS,
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 /// Error codes of coordinators.
@@ -152,11 +153,15 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let (partitions, own_epochs) = (chance.pick(&[1, 1, 3]), chance.odds(2, 3));
     let expires = chance.pick(&["200ms", "1s", "3s"]);
-    format!("partitions = {partitions}\nexpires = \"{expires}\"\nown_epochs = {own_epochs}\n")
-        + &super::draw_reconnects(chance)
+    keys!(
+        partitions = partitions,
+        expires = expires,
+        own_epochs = own_epochs,
+        reconnects = chance.odds(1, 2)
+    )
 }
 
 impl Load for Copier {

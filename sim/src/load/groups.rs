@@ -18,7 +18,7 @@ use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::causes::Claims;
 use crate::ledger::groups::{GroupPart, MIXED};
 use crate::ledger::{Ledger, Part, TopicNo};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use assignment::Protocol;
 use committer::Committer;
 use sordini_btree::BTreeMap;
@@ -33,6 +33,7 @@ use sordini_wire::message::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use sordini_wire::message::txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use sordini_wire::primitive::{Reader, Str};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -52,7 +53,7 @@ pub const ROW: Row = Row {
         RECONNECTS,
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 /// What is done next as a member.
@@ -155,16 +156,17 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    let (group, is_static) = (chance.below(3), chance.odds(1, 4));
-    let session = chance.pick(&["100ms", "1s", "3s"]);
-    let rebalance = chance.pick(&["50ms", "500ms", "3s"]);
-    let (transactional, lists) = (chance.pick(&[0, 0, 30]), chance.odds(1, 2));
-    format!(
-        "group = {group}\nsession = \"{session}\"\nrebalance = \"{rebalance}\"\n\
-         static = {is_static}\ntransactional = {transactional}\nlists = {lists}\nstalls = {}\n",
-        chance.pick(&[0, 0, 3])
-    ) + &super::draw_reconnects(chance)
+fn draw(chance: &mut Chance) -> Table {
+    keys!(
+        group = chance.below(3),
+        static = chance.odds(1, 4),
+        session = chance.pick(&["100ms", "1s", "3s"]),
+        rebalance = chance.pick(&["50ms", "500ms", "3s"]),
+        transactional = chance.pick(&[0, 0, 30]),
+        lists = chance.odds(1, 2),
+        stalls = chance.pick(&[0, 0, 3]),
+        reconnects = chance.odds(1, 2),
+    )
 }
 
 impl Load for Member {

@@ -13,7 +13,7 @@ use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
 use crate::ledger::access::{ACCESS, ALICE, BOB, CAROL, NAMES, PASSWORD, PASSWORDS, QUOTA};
 use crate::routing::Destination;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bearer::TOKENS;
@@ -25,6 +25,7 @@ use sordini_wire::message::sasl_authenticate::{SaslAuthenticateRequest, SaslAuth
 use sordini_wire::message::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use sordini_wire::primitive::{Reader, Str};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -35,7 +36,7 @@ pub const ROW: Row = Row {
         ("bearer", "false", "carol with OAUTHBEARER instead, and other groups at each login"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 const SESSION_MS: u64 = 500;
@@ -97,9 +98,9 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     Ok(Arc::new(Login { is_scram, is_bearer, ..Login::default() }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let kind = chance.below(5);
-    format!("scram = {}\nbearer = {}\n", kind < 2, kind > 2)
+    keys!(scram = kind < 2, bearer = kind > 2)
 }
 
 fn wrong(what: String) -> Failure {

@@ -386,10 +386,6 @@ fn keeps_connections(params: &Params<'_>) -> Result<bool, BadInput> {
     Ok(params.flag("reconnects")? == Some(false))
 }
 
-fn draw_reconnects(chance: &mut Chance) -> String {
-    format!("reconnects = {}\n", chance.odds(1, 2))
-}
-
 /// For loads without parameters of their own.
 fn no_parameters(_: &mut Chance) -> String {
     String::new()

@@ -10,7 +10,7 @@ use super::single::Single;
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use sordini_wire::message::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartition,
     ReassignableTopic,
@@ -18,6 +18,7 @@ use sordini_wire::message::alter_partition_reassignments::{
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use sordini_wire::primitive::{Reader, Str};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -29,7 +30,7 @@ pub const ROW: Row = Row {
         ("all_topics", "false", "also move internal and other workloads' topics"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 /// Topic, partition and target replicas; no target cancels the reassignment.
@@ -53,8 +54,8 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    format!("all_topics = {}\n", chance.odds(1, 2))
+fn draw(chance: &mut Chance) -> Table {
+    keys!(all_topics = chance.odds(1, 2))
 }
 
 /// The AlterPartitionReassignments request for these moves.

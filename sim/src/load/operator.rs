@@ -13,7 +13,7 @@ use super::{Ask, Asked, ClientContext, Load, Outcome, Row, moves, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::ledger::fleet::Command;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use plans::Goal;
 pub(crate) use procedures::Setting;
 use procedures::{PROCEDURES, Task};
@@ -27,6 +27,7 @@ use sordini_wire::message::unregister_broker::{UnregisterBrokerRequest, Unregist
 use sordini_wire::primitive::Reader;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -39,7 +40,7 @@ pub const ROW: Row = Row {
          replace",
     )],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Clone, Debug)]
@@ -73,7 +74,7 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     Ok(Arc::new(Operator { does: does.into(), tasks: VecDeque::new(), step: Single::default() }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     // A run has time for few procedures, so most runs concentrate on some.
     let does = chance.pick(&[
         "any",
@@ -84,7 +85,7 @@ fn draw(chance: &mut Chance) -> String {
         "join rebalance replicas throttle",
         "join cordon replace",
     ]);
-    format!("does = \"{does}\"\n")
+    keys!(does = does)
 }
 
 impl Operator {

@@ -20,13 +20,14 @@ use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::groups::{GroupPart, TRANSACTIONS};
 use crate::ledger::transactions::LogName;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Keys, Params, keys};
 use batches::Batches;
 use sordini_wire::message::Message;
 use sordini_wire::message::produce::ProduceRequest;
 use sordini_wire::primitive::Reader;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -42,7 +43,7 @@ pub const ROW: Row = Row {
         RECONNECTS,
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 /// Partitions of each of the two topics.
@@ -108,11 +109,11 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let (expires, own_epochs) = (chance.pick(&["500ms", "3s", "3s"]), chance.odds(2, 3));
     let trims = chance.pick(&[0, 10, 50]);
-    format!("expires = \"{expires}\"\nown_epochs = {own_epochs}\ntrims = {trims}\n")
-        + &Habits::draw(chance, expires)
+    keys!(expires = expires, own_epochs = own_epochs, trims = trims)
+        .and(Habits::draw(chance, expires))
 }
 
 fn topic(index: usize) -> String {

@@ -14,7 +14,7 @@ use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
 use crate::ledger::{Known, Ledger, Part, Place, TopicNo};
 use crate::routing::Destination;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::message::Message;
 use sordini_wire::message::fetch::{
@@ -23,6 +23,7 @@ use sordini_wire::message::fetch::{
 use sordini_wire::message::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use sordini_wire::primitive::{Reader, Str};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -34,7 +35,7 @@ pub const ROW: Row = Row {
         RECONNECTS,
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 /// The broker's leader epoch is newer than the one that the client named.
@@ -92,10 +93,9 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+pub(super) fn draw(chance: &mut Chance) -> Table {
     let wait = chance.pick(&["0ms", "5ms", "500ms", "10s"]);
-    format!("wait = \"{wait}\"\nsession = {}\n", chance.odds(3, 4))
-        + &super::draw_reconnects(chance)
+    keys!(wait = wait, session = chance.odds(3, 4), reconnects = chance.odds(1, 2))
 }
 
 impl Load for Poll {

@@ -33,7 +33,7 @@ use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::MS;
 use crate::ledger::{Part, Place, RecordId};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use bytes::Bytes;
 use sordini_wire::batch::{BatchBuilder, HEADER_SIZE, NO_TIMESTAMP};
 use sordini_wire::codec::Codec;
@@ -44,6 +44,7 @@ use sordini_wire::primitive::{Reader, Str, Uuid};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
+use toml::Table;
 
 /// After so many timeouts a client gives up a short `within`.
 const SHORT_TIMEOUTS_MAX: u32 = 50;
@@ -69,7 +70,7 @@ pub const ROW: Row = Row {
         RECONNECTS,
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 /// How many partitions of a topic a producer writes to.
@@ -217,23 +218,23 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let idempotent = chance.odds(3, 4);
-    let retries = idempotent || chance.odds(1, 2);
-    let in_flight = *chance.pick(&[1, 2, 5, 5]);
-    let records = *chance.pick(&["1..2", "1..4", "1..4", "1..20"]);
-    let bytes = *chance.pick(&["0..50", "0..100", "0..2000", "900..1100"]);
-    let stray = if chance.odds(1, 4) { *chance.pick(&[5, 30]) } else { 0 };
-    let jitter = chance.pick(&["0ms", "0ms", "100ms", "20s"]);
-    let header = HEADERS[chance.index(HEADERS.len())].0;
-    let asides = chance.pick(&[0, 0, 3]);
-    let within = chance.pick(&["30s", "30s", "100ms"]);
-    let anew = chance.pick(&[0, 0, 0, 3, 30]);
-    let sequence = chance.pick(&[0, 0, (1 << 15) - 5, i32::MAX - 5, i32::MAX - 100]);
-    format!(
-        "sequence = {sequence}\nheader = \"{header}\"\nwithin = \"{within}\"\nasides = {asides}\nanew = {anew}\nstray = {stray}\njitter = \"{jitter}\"\nidempotent = {idempotent}\nretries = {retries}\nin_flight = {in_flight}\nrecords = \"{records}\"\n\
-         bytes = \"{bytes}\"\n"
-    ) + &super::draw_reconnects(chance)
+    keys!(
+        idempotent = idempotent,
+        retries = idempotent || chance.odds(1, 2),
+        in_flight = chance.pick(&[1, 2, 5, 5]),
+        records = chance.pick(&["1..2", "1..4", "1..4", "1..20"]),
+        bytes = chance.pick(&["0..50", "0..100", "0..2000", "900..1100"]),
+        stray = if chance.odds(1, 4) { *chance.pick(&[5, 30]) } else { 0 },
+        jitter = chance.pick(&["0ms", "0ms", "100ms", "20s"]),
+        header = HEADERS[chance.index(HEADERS.len())].0,
+        asides = chance.pick(&[0, 0, 3]),
+        within = chance.pick(&["30s", "30s", "100ms"]),
+        anew = chance.pick(&[0, 0, 0, 3, 30]),
+        sequence = chance.pick(&[0, 0, (1 << 15) - 5, i32::MAX - 5, i32::MAX - 100]),
+        reconnects = chance.odds(1, 2)
+    )
 }
 
 impl Load for Produce {

@@ -17,7 +17,7 @@ use crate::heap::MS;
 use crate::ledger::admin::Name;
 use crate::ledger::incarnations::{FIRST_EDGE_NAME, Id, PARTITIONS, shared_name};
 use crate::ledger::{Known, Part, Place, RecordId, View};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use offsets::Offsets;
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
@@ -29,6 +29,7 @@ use sordini_wire::message::metadata::MetadataResponse;
 use sordini_wire::message::produce::ProduceResponse;
 use sordini_wire::primitive::{Reader, Str, Uuid};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -40,7 +41,7 @@ pub const ROW: Row = Row {
         ("edge_names", "false", "names that differ only in case, are longest, or begin with a dot"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Clone, Debug)]
@@ -83,9 +84,9 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let (names, commits) = chance.pick(&[(1, true), (2, true), (5, false)]);
-    format!("names = {names}\ncommits = {commits}\n")
+    keys!(names = names, commits = commits)
 }
 
 impl Load for Recreate {

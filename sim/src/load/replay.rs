@@ -9,9 +9,10 @@ use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::Nanos;
 use crate::ledger::{Ledger, TopicNo};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Keys, Params, keys};
 use sordini_wire::primitive::Reader;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -31,7 +32,7 @@ pub const ROW: Row = Row {
         ("link", "", "bytes per second to and from the object store"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 /// The measured replay.
@@ -71,17 +72,18 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     Ok(Arc::new(Replay { plan, poll: fresh.fork(), fresh }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    let (partitions, fetch_bytes) =
-        (*chance.pick(&[1, 4, 12]), *chance.pick(&[1, 100_000, 1 << 20]));
-    let pace = *chance.pick(&["link = 250000\n", "pause = \"12s\"\nbeside = true\n"]);
-    let more = match chance.below(8) {
-        0 if pace.contains("link") => "pause = \"3s\"\n",
-        1 if pace.contains("link") => "beside = true\n",
-        _ => "",
-    };
-    let poll = (poll::ROW.draw)(chance);
-    format!("{poll}partitions = {partitions}\nfetch_bytes = {fetch_bytes}\n{pace}{more}")
+fn draw(chance: &mut Chance) -> Table {
+    let mut own = keys!(
+        partitions = chance.pick(&[1, 4, 12]),
+        fetch_bytes = chance.pick(&[1, 100_000, 1 << 20])
+    );
+    own.extend(match (chance.odds(1, 2), chance.below(8)) {
+        (true, 0) => keys!(link = 250_000, pause = "3s"),
+        (true, 1) => keys!(link = 250_000, beside = true),
+        (true, _) => keys!(link = 250_000),
+        (false, _) => keys!(pause = "12s", beside = true),
+    });
+    own.and(poll::draw(chance))
 }
 
 impl Load for Replay {

@@ -12,11 +12,12 @@ use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, SECOND};
 use crate::ledger::{Known, Lookup, Part, Place};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use sordini_wire::message::Message;
 use sordini_wire::message::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use sordini_wire::primitive::Reader;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -27,7 +28,7 @@ pub const ROW: Row = Row {
         ("lists", "false", "name several partitions per request"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 /// How many answers of one client are remembered: each is held against a whole log.
@@ -69,9 +70,9 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     Ok(Arc::new(Seek { past_ms, lists, lookups: 0, step: Step::Idle }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let (past, lists) = (chance.pick(&["100ms", "2s", "20s"]), chance.odds(3, 4));
-    format!("past = \"{past}\"\nlists = {lists}\n")
+    keys!(past = past, lists = lists)
 }
 
 impl Load for Seek {

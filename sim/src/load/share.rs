@@ -14,7 +14,7 @@ use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
 use crate::ledger::shares::{PartitionKey, Settings, ShareGroup};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Keys, Params, keys};
 use session::{Call, Sessions};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::error::ErrorCode;
@@ -24,6 +24,7 @@ use sordini_wire::message::share_group_heartbeat::ShareGroupHeartbeatResponse;
 use sordini_wire::primitive::Reader;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -50,7 +51,7 @@ pub const ROW: Row = Row {
         RECONNECTS,
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 const SESSION_MS: u64 = 1000;
@@ -147,26 +148,24 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let resets = ["earliest", "earliest", "latest", "latest", "by_duration:PT0.2S"];
-    format!(
-        "group = {}\nreset = \"{}\"\nread_committed = {}\nlock = \"{}\"\nattempts = {}\n\
-         locks = {}\ndead_letters = {}\ncopies = {}\nreleases = {}\nbreaks = {}\n\
-         pause = \"{}\"\ngrows = {}\n{}",
-        chance.below(3),
-        chance.pick(&resets),
-        chance.odds(1, 2),
-        chance.pick(&["100ms", "300ms", "2s"]),
-        chance.pick(&[2, 3, 5, 10]),
-        chance.pick(&[3, 20, 100, 2000]),
-        chance.odds(1, 3),
-        chance.odds(2, 3),
-        chance.pick(&[5, 15, 50]),
-        chance.odds(1, 3),
-        chance.pick(&["0ms", "0ms", "0ms", "30ms", "200ms"]),
-        chance.odds(1, 3),
-        chance.pick(&["", "", "queue_codec = \"lz4\"\n", "queue_codec = \"snappy\"\n"]),
-    ) + &super::draw_reconnects(chance)
+    keys!(
+        group = chance.below(3),
+        reset = chance.pick(&resets),
+        read_committed = chance.odds(1, 2),
+        lock = chance.pick(&["100ms", "300ms", "2s"]),
+        attempts = chance.pick(&[2, 3, 5, 10]),
+        locks = chance.pick(&[3, 20, 100, 2000]),
+        dead_letters = chance.odds(1, 3),
+        copies = chance.odds(2, 3),
+        releases = chance.pick(&[5, 15, 50]),
+        breaks = chance.odds(1, 3),
+        pause = chance.pick(&["0ms", "0ms", "0ms", "30ms", "200ms"]),
+        grows = chance.odds(1, 3)
+    )
+    .maybe("queue_codec", *chance.pick(&[None, None, Some("lz4"), Some("snappy")]))
+    .and(keys!(reconnects = chance.odds(1, 2)))
 }
 
 impl Member {

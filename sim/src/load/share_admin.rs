@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::heap::Nanos;
 use crate::ledger::members::Listing;
 use crate::ledger::shares::{Progress, Reset};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use sordini_wire::message::alter_share_group_offsets::AlterShareGroupOffsetsResponse;
 use sordini_wire::message::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
 use sordini_wire::message::delete_share_group_offsets::{
@@ -21,6 +21,7 @@ use sordini_wire::message::share_group_describe::{
 };
 use sordini_wire::primitive::Reader;
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -28,7 +29,7 @@ pub const ROW: Row = Row {
     about: "describes share groups, alters and deletes their offsets, and deletes them",
     parameters: &[("resets", "0", "percentage of operations that alter or delete")],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 const NON_EMPTY_GROUP: i16 = 68;
@@ -56,8 +57,8 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     Ok(Arc::new(Admin { resets, ..Admin::default() }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    format!("resets = {}\n", chance.pick(&[0, 10, 40]))
+fn draw(chance: &mut Chance) -> Table {
+    keys!(resets = chance.pick(&[0, 10, 40]))
 }
 
 /// Enters a reset in the ledger, and returns its request.

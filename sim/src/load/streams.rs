@@ -15,7 +15,7 @@ use crate::heap::{MS, Nanos};
 use crate::ledger::Part;
 use crate::ledger::groups::GroupPart;
 use crate::ledger::members::Listing;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use requests::{FIRST, SESSION_MS, Tasks};
 use sordini_btree::BTreeSet;
 use sordini_wire::message::join_group::{
@@ -31,6 +31,7 @@ use sordini_wire::message::streams_group_describe::{
 use sordini_wire::message::streams_group_heartbeat::{Endpoint, StreamsGroupHeartbeatResponse};
 use sordini_wire::primitive::{Reader, Str};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -48,7 +49,7 @@ pub const ROW: Row = Row {
         RECONNECTS,
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 const SETTINGS: &[(&str, &str)] = &[
@@ -129,15 +130,16 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    let (is_static, converts) = (chance.odds(1, 3), chance.odds(1, 3));
-    let (group, missing) = (chance.below(2), chance.odds(1, 12));
-    format!(
-        "group = {group}\nstatic = {is_static}\nconverts = {converts}\nmissing = {missing}\n\
-         loses = {}\nstalls = {}\n",
-        chance.pick(&[0, 20]),
-        chance.pick(&[0, 0, 3])
-    ) + &super::draw_reconnects(chance)
+fn draw(chance: &mut Chance) -> Table {
+    keys!(
+        static = chance.odds(1, 3),
+        converts = chance.odds(1, 3),
+        group = chance.below(2),
+        missing = chance.odds(1, 12),
+        loses = chance.pick(&[0, 20]),
+        stalls = chance.pick(&[0, 0, 3]),
+        reconnects = chance.odds(1, 2),
+    )
 }
 
 fn wrong(what: String) -> Failure {

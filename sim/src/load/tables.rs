@@ -28,7 +28,7 @@ use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::census::CommittedRecord;
 use crate::ledger::groups::TRANSACTIONS;
 use crate::ledger::tables::{Deletions, KeyRead, Keys, Value};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::batch::{BatchBuilder, split};
 use sordini_wire::codec::Codec;
@@ -69,7 +69,7 @@ pub const ROW: Row = Row {
         ("trims", "0", "percentage of operations that are DeleteRecords"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 /// What the client does.
@@ -162,16 +162,15 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
-    let (keys, expires) = (chance.pick(&[1, 5, 20]), chance.pick(&["200ms", "1s"]));
-    let (tombstones, segment) =
-        (chance.pick(&["0ms", "0ms", "100ms", "500ms", "2s"]), chance.pick(&["1ms", "100ms"]));
-    let (idempotent, fetch_bytes) =
-        (chance.pick(&[0, 20, 60]), chance.pick(&[200, 10_000, 10_000]));
-    format!(
-        "keys = {keys}\nexpires = \"{expires}\"\ntombstones = \"{tombstones}\"\n\
-         segment = \"{segment}\"\nidempotent = {idempotent}\nfetch_bytes = {fetch_bytes}\n\
-         by_record = 50\n"
+fn draw(chance: &mut Chance) -> toml::Table {
+    keys!(
+        keys = chance.pick(&[1, 5, 20]),
+        expires = chance.pick(&["200ms", "1s"]),
+        tombstones = chance.pick(&["0ms", "0ms", "100ms", "500ms", "2s"]),
+        segment = chance.pick(&["1ms", "100ms"]),
+        idempotent = chance.pick(&[0, 20, 60]),
+        fetch_bytes = chance.pick(&[200, 10_000, 10_000]),
+        by_record = 50,
     )
 }
 

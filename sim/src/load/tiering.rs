@@ -9,13 +9,14 @@ use super::single::Single;
 use super::{Ask, Asked, ClientContext, INVALID_CONFIG, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use sordini_btree::BTreeSet;
 use sordini_core::metadata::FeatureLevel;
 use sordini_wire::message::incremental_alter_configs::IncrementalAlterConfigsResponse;
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use sordini_wire::primitive::{Reader, Str};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -27,7 +28,7 @@ pub const ROW: Row = Row {
         ("toggles", "false", "also pause the uploads of its topic, and turn its tiering off"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 /// Kafka's number for topics among resources.
@@ -74,9 +75,9 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let local = *chance.pick(&["bytes", "bytes", "time", "time", "nothing", "nothing", "all"]);
-    format!("local = \"{local}\"\ntoggles = {}\n", chance.odds(1, 6))
+    keys!(local = local, toggles = chance.odds(1, 6))
 }
 
 impl Tiering {

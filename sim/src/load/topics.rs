@@ -13,7 +13,7 @@ use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::ledger::admin::{Act, Told};
 use crate::routing::Destination;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use sordini_core::metadata::settings::DELETION_PROTECTION;
 use sordini_core::metadata::{FeatureLevel, ResourceKind};
 use sordini_wire::message::create_partitions::{
@@ -32,6 +32,7 @@ use sordini_wire::message::incremental_alter_configs::IncrementalAlterConfigsRes
 use sordini_wire::message::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use sordini_wire::primitive::{Reader, Str};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -43,7 +44,7 @@ pub const ROW: Row = Row {
         ("protects", "false", "set and lift deletion.protection, and delete records"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Clone, Debug)]
@@ -69,9 +70,9 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     Ok(Arc::new(Topics { names, lists, protects, at_hand: Single::default() }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let (names, lists) = (*chance.pick(&[1, 3, 10]), chance.odds(3, 4));
-    format!("names = {names}\nlists = {lists}\nprotects = {}\n", chance.odds(1, 2))
+    keys!(names = names, lists = lists, protects = chance.odds(1, 2))
 }
 
 fn text(number: u16) -> Str {

@@ -4,11 +4,12 @@ use super::{Ask, Asked, ClientContext, Outcome, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
-use crate::scenario::{BadInput, Parameter, Params};
+use crate::scenario::{BadInput, Parameter, Params, keys};
 use sordini_wire::message::create_topics::{CreatableTopicConfig, CreateTopicsRequest};
 use sordini_wire::message::fetch::{FetchResponse, PartitionData};
 use sordini_wire::message::find_coordinator::FindCoordinatorRequest;
 use sordini_wire::primitive::{Reader, Str};
+use toml::Table;
 
 /// The parameters of [`Habits`], besides `reconnects`.
 pub(super) const ADDS_LAZILY: Parameter =
@@ -37,10 +38,9 @@ impl Habits {
     }
 
     /// A stall of several seconds would take the rest of the run.
-    pub fn draw(chance: &mut Chance, expires: &str) -> String {
+    pub fn draw(chance: &mut Chance, expires: &str) -> Table {
         let stalls = if expires == "3s" { 0 } else { *chance.pick(&[0, 10, 30]) };
-        format!("adds_lazily = {}\nstalls = {stalls}\n", chance.odds(2, 3))
-            + &super::draw_reconnects(chance)
+        keys!(adds_lazily = chance.odds(2, 3), stalls = stalls, reconnects = chance.odds(1, 2))
     }
 
     /// For how long the next transaction stalls, if it does.

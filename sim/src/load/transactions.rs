@@ -35,7 +35,7 @@ use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::groups::TRANSACTIONS;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Keys, Params, keys};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
@@ -54,6 +54,7 @@ use sordini_wire::message::produce::ProduceRequest;
 use sordini_wire::primitive::{Reader, Str, Uuid};
 use state::{End, Transaction, Write};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -72,7 +73,7 @@ pub const ROW: Row = Row {
         RECONNECTS,
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 #[derive(Clone, Debug, Default)]
@@ -119,16 +120,14 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let (partitions, own_epochs) = (chance.pick(&[2, 2, 5]), chance.odds(2, 3));
     let (expires, patience) =
         (chance.pick(&["200ms", "1s", "3s"]), chance.pick(&["100ms", "6s", "6s"]));
-    let retention = chance.pick(&["", "", "retention = \"300ms\"\n"]);
-    format!(
-        "partitions = {partitions}\nexpires = \"{expires}\"\npatience = \"{patience}\"\n\
-         own_epochs = {own_epochs}\n{retention}bumps = {}\n",
-        chance.odds(1, 2)
-    ) + &Habits::draw(chance, expires)
+    keys!(partitions = partitions, own_epochs = own_epochs, expires = expires, patience = patience)
+        .maybe("retention", *chance.pick(&[None, None, Some("300ms")]))
+        .and(keys!(bumps = chance.odds(1, 2)))
+        .and(Habits::draw(chance, expires))
 }
 
 impl Load for Transactor {

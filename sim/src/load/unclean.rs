@@ -15,7 +15,7 @@ use super::transactional::{create_topic, fetched};
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use sordini_btree::BTreeMap;
 use sordini_wire::batch::{BatchBuilder, split};
 use sordini_wire::codec::Codec;
@@ -27,6 +27,7 @@ use sordini_wire::message::fetch::PartitionData;
 use sordini_wire::message::metadata::MetadataResponse;
 use sordini_wire::primitive::{Reader, Records, Str, Uuid};
 use std::sync::Arc;
+use toml::Table;
 
 /// Its row.
 pub const ROW: Row = Row {
@@ -38,7 +39,7 @@ pub const ROW: Row = Row {
         ("recovers", "true", "also confirm that the partition may start empty"),
     ],
     make,
-    draw,
+    draw: |chance| draw(chance).to_string(),
 };
 
 /// The only topic whose committed records may be lost.
@@ -78,9 +79,9 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     }))
 }
 
-fn draw(chance: &mut Chance) -> String {
+fn draw(chance: &mut Chance) -> Table {
     let (replicas, is_automatic) = (chance.pick(&[1, 2, 2, 3, 4]), chance.odds(1, 3));
-    format!("replicas = {replicas}\nautomatic = {is_automatic}\n")
+    keys!(replicas = replicas, automatic = is_automatic)
 }
 
 impl Unclean {

@@ -13,7 +13,7 @@ macro_rules! keys {
     (@name $key:literal) => { $key };
     ($($key:tt = $value:expr),+ $(,)?) => {
         toml::Table::from_iter([$((
-            String::from($crate::scenario::draft::keys!(@name $key)),
+            String::from($crate::scenario::keys!(@name $key)),
             toml::Value::try_from($value).expect("TOML has such values"),
         )),+])
     };
@@ -24,15 +24,17 @@ macro_rules! set {
     ($table:expr, $($keys:tt)+) => { $table.extend($crate::scenario::draft::keys!($($keys)+)) };
 }
 
-pub(super) use {keys, set};
+pub(crate) use {keys, set};
 
 /// Shorthands for the tables of a draft.
-pub(super) trait Keys {
+pub(crate) trait Keys {
     fn text(&self, key: &str) -> Option<&str>;
     fn number(&self, key: &str) -> Option<i64>;
     fn is_true(&self, key: &str) -> bool;
     /// With further keys, which override its own.
     fn and(self, more: Table) -> Table;
+    /// With a further key, if there is a value.
+    fn maybe(self, key: &str, value: Option<impl Into<Value>>) -> Table;
     /// Sets those keys that it lacks.
     fn fill(&mut self, defaults: Table);
 }
@@ -55,21 +57,23 @@ impl Keys for Table {
         self
     }
 
+    fn maybe(mut self, key: &str, value: Option<impl Into<Value>>) -> Table {
+        self.extend(value.map(|value| (key.to_owned(), value.into())));
+        self
+    }
+
     fn fill(&mut self, defaults: Table) {
         *self = defaults.and(std::mem::take(self));
     }
-}
-
-/// Reads a fragment of a scenario.
-pub(super) fn table(fragment: &str) -> Table {
-    fragment.parse().unwrap_or_else(|e| panic!("a fragment is not TOML: {e}\n{fragment}"))
 }
 
 /// Draws the parameters that only this kind of fault or workload has.
 pub(super) fn own(chance: &mut Chance, kind: &str) -> Table {
     let of_fault = FAULTS.iter().find(|row| row.name == kind).map(|row| row.draw);
     let of_load = || LOADS.iter().find(|row| row.name == kind).map(|row| row.draw);
-    table(&of_fault.or_else(of_load).expect("it is in a table")(chance))
+    // A row's public `draw` returns its values as text.
+    let printed = of_fault.or_else(of_load).expect("it is in a table")(chance);
+    printed.parse().expect("a printed table can be read")
 }
 
 /// The tables of a scenario. Empty ones are not printed.
@@ -119,23 +123,6 @@ impl Draft {
 
     pub fn has_retention(&self) -> bool {
         ["log.retention.bytes", "log.retention.ms"].iter().any(|key| self.broker.contains_key(*key))
-    }
-
-    /// Adds a fragment's workloads and faults. Its settings override the drawn ones.
-    pub fn merge(&mut self, fragment: Table) {
-        let row = |row: &Value| row.as_table().expect("a row is a table").clone();
-        for (key, value) in fragment {
-            match (key.as_str(), value) {
-                ("load", Value::Array(rows)) => self.loads.extend(rows.iter().map(row)),
-                ("fault", Value::Array(rows)) => self.faults.extend(rows.iter().map(row)),
-                ("topic", Value::Table(keys)) => self.topics[0].extend(keys),
-                ("storage", Value::Table(keys)) => self.storage.extend(keys),
-                ("broker", Value::Table(keys)) => self.broker.extend(keys),
-                ("pace", Value::Table(keys)) => self.pace.extend(keys),
-                ("limits", Value::Table(keys)) => self.limits.extend(keys),
-                (key, value) => _ = self.head.insert(key.to_owned(), value),
-            }
-        }
     }
 }
 

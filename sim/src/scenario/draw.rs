@@ -68,7 +68,7 @@ fn ordinary(seed: u64) -> Draft {
             false => draft.fault("net_delay", 1, (0, span_s), "1ms..20ms", Table::new()),
         }
         recycling::draw(seed, &mut draft, shape);
-        draft.merge(focus.fragment(&mut chance));
+        (focus.add)(&mut chance, &mut draft);
         super::reach::aim(seed, &mut draft);
         return draft;
     }

@@ -1,17 +1,15 @@
 //! Focused runs: loads and faults that belong together, on top of drawn settings.
 //!
 //! Some states need three or four coincidences, which independent draws produce once in many
-//! thousand runs. A focus is a scenario fragment for one such state. `<a|b>` in it draws one of the
-//! alternatives, and `NODE` stands for one node other than the first controller.
+//! thousand runs. A focus adds the settings, workloads and faults for one such state.
 
 mod clusters;
 mod single_nodes;
 mod tiered;
 
-use super::draft::table;
+use super::draft::Draft;
 use super::shape::Shape;
 use crate::chance::Chance;
-use toml::Table;
 
 /// The marks at which only focuses aim faults.
 pub(super) const MARKS: &[&str] = &["RequestQueued"];
@@ -20,7 +18,8 @@ pub(super) const MARKS: &[&str] = &["RequestQueued"];
 pub(super) struct Focus {
     span_s: u64,
     is_destructive: bool,
-    fragment: &'static str,
+    /// Its settings override the drawn ones.
+    pub add: fn(&mut Chance, &mut Draft),
 }
 
 impl Focus {
@@ -47,13 +46,5 @@ impl Focus {
         *shape =
             Shape { nodes, founders: nodes, replicas: nodes, span_s, is_destructive, ..*shape };
         Some(focus)
-    }
-
-    /// Its fragment, with the alternatives drawn.
-    pub fn fragment(&self, chance: &mut Chance) -> Table {
-        let template = self.fragment.replace("NODE", &format!("node {}", 1 + chance.below(2)));
-        let choose = |piece: &str| (*chance.pick(&piece.split('|').collect::<Vec<_>>())).to_owned();
-        let fragment: String = template.split(['<', '>']).map(choose).collect();
-        table(&fragment)
     }
 }

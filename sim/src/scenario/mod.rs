@@ -55,6 +55,7 @@ mod together;
 mod tool;
 
 pub use balancing::Machines;
+pub(crate) use draft::{Keys, keys};
 pub use draw::draw;
 pub use file_system::FileSystems;
 pub(crate) use mirroring::kafka::KafkaTraits;

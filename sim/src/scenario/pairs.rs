@@ -306,7 +306,7 @@ fn topics(draft: &Draft) -> Vec<Vec<&'static str>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::draft::{keys, table};
+    use crate::scenario::draft::keys;
 
     #[test]
     fn every_possible_pair_is_drawn_and_no_impossible_one() {
@@ -328,7 +328,7 @@ mod tests {
         let count = |own: &str, names: [&str; 2]| {
             let mut pairs = Pairs::default();
             let mut draft = Draft { broker: keys!("log.retention.ms" = 1), ..Draft::default() };
-            draft.load("tables", table(own));
+            draft.load("tables", own.parse().unwrap());
             pairs.add_draft(&draft);
             pairs.all().find(|pair| pair.names == names).expect("both are features").count
         };

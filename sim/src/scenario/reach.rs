@@ -230,11 +230,12 @@ impl Reach<'_> {
 mod tests {
     use super::*;
     use crate::marks::MarkSet;
-    use crate::scenario::draft::table;
 
     fn corrected(fragment: &str) -> Table {
-        let mut draft = Draft::default();
-        draft.merge(table(fragment));
+        let head: Table = fragment.parse().unwrap();
+        let row = |key: &str| head.get(key).and_then(|rows| rows[0].as_table().cloned());
+        let (loads, faults) = (Vec::from_iter(row("load")), Vec::from_iter(row("fault")));
+        let mut draft = Draft { head, loads, faults, ..Draft::default() };
         aim(0, &mut draft);
         draft.faults.remove(0)
     }

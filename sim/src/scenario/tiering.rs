@@ -2,7 +2,7 @@
 //!
 //! It has its own RNG stream and comes last in a scenario, so it changes no other draw of a seed.
 
-use super::draft::{Draft, Keys, keys, own, set, table};
+use super::draft::{Draft, Keys, keys, own, set};
 use super::shape::Shape;
 use crate::chance::{Chance, Entity, Purpose};
 use crate::store::objects::Kind;
@@ -151,7 +151,7 @@ fn restore(chance: &mut Chance, draft: &mut Draft, has_points: bool) {
         set!(draft.restore, loses = what, which = "all");
     } else if chance.odds(2, 3) {
         set!(draft.restore, loses = chance.pick(&Kind::ALL).0);
-        draft.restore.extend(table(&Damage::draw(chance)));
+        draft.restore.extend(Damage::values(chance));
     }
     let old_cluster = chance.pick(&["gone", "gone", "gone", "runs", "returns", "returns_later"]);
     let clock = chance.pick(&["0s", "0s", "10m", "200h"]);

@@ -3,13 +3,14 @@
 use super::Store;
 use crate::chance::Chance;
 use crate::heap::Nanos;
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Params, keys};
 use crate::store::objects::{self, Kind};
 use crate::world::World;
 use bytes::Bytes;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::metadata::PartitionId;
 use std::ops::Range;
+use toml::Table;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Which {
@@ -61,8 +62,12 @@ impl Damage {
 
     /// Draws those keys, with the values that suit every kind of object.
     pub fn draw(chance: &mut Chance) -> String {
+        Damage::values(chance).to_string()
+    }
+
+    pub(crate) fn values(chance: &mut Chance) -> Table {
         let (which, how) = (chance.pick(&WHICH[..4]).0, chance.pick(&HOW[..3]).0);
-        format!("which = \"{which}\"\nhow = \"{how}\"\n")
+        keys!(which = which, how = how)
     }
 }
 
