@@ -16,7 +16,7 @@ use crate::ledger::fleet::Command;
 use crate::scenario::{BadInput, Params, keys};
 use plans::Goal;
 pub(crate) use procedures::Setting;
-use procedures::{PROCEDURES, Task};
+use procedures::{EVICT, PROCEDURES, Task};
 use sordini_core::metadata::ResourceKind;
 use sordini_wire::message::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -37,7 +37,7 @@ pub const ROW: Row = Row {
         "does",
         "\"any\"",
         "any, or some of: restart resize join decommission rebalance replicas throttle cordon \
-         replace",
+         replace; only by name: evict",
     )],
     make,
     draw: |chance| draw(chance).to_string(),
@@ -62,14 +62,15 @@ struct Operator {
 
 fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     let names = params.text("does")?.unwrap_or_else(|| "any".to_owned());
-    let find = |name: &str| PROCEDURES.into_iter().find(|known| *known == name);
+    let find = |name: &str| PROCEDURES.into_iter().chain([EVICT]).find(|known| *known == name);
     let does: Option<Vec<&str>> = match names.as_str() {
         "any" => Some(PROCEDURES.to_vec()),
         names => names.split_whitespace().map(find).collect(),
     };
     let does = does.filter(|does| !does.is_empty()).ok_or_else(|| {
         let known = PROCEDURES.join(" ");
-        params.bad(format_args!("does: expected \"any\" or some of {known}; got \"{names}\""))
+        params
+            .bad(format_args!("does: expected \"any\" or some of {known} {EVICT}; got \"{names}\""))
     })?;
     Ok(Arc::new(Operator { does: does.into(), tasks: VecDeque::new(), step: Single::default() }))
 }

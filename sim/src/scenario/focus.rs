@@ -39,6 +39,8 @@ impl Focus {
             &single_nodes::DIRECT_WRITES
         } else if chance.odds(1, if shape.is_cluster() { 12 } else { 20 }) {
             if shape.is_cluster() { &tiered::STALE_START } else { &tiered::BOTH_TIERS }
+        } else if shape.is_cluster() && chance.odds(1, 20) {
+            &clusters::STOP_LEASE
         } else {
             return None;
         };

@@ -157,3 +157,15 @@ pub(super) const FOCUSES: &[Focus] = &[
             spots = c.pick(&[10, 20]), even = true, stays = true, when = "1900ms..2300ms"));
     } },
 ];
+
+/// A node asks for the stop lease just after another one has asked, or has begun to fail.
+#[rustfmt::skip]
+pub(super) const STOP_LEASE: Focus = Focus { span_s: 9, is_destructive: false, add: |c, d| {
+    let nodes = *c.pick(&[["node 0", "node 1"], ["node 1", "node 2"], ["node 2", "node 0"]]);
+    set!(d.broker, "controlled.shutdown.wait.ms" = c.pick(&[1500, 60000]));
+    d.loads.push(keys!(kind = "produce", rate = "5/s", backoff = "20ms"));
+    d.faults.push(keys!(kind = c.pick(&["process_stop", "sync_hangs", "sync_hangs", "power_loss"]),
+        where = nodes[0], when = "5800ms..5850ms", mend = "1s..3s"));
+    d.faults.push(keys!(kind = "process_stop", where = nodes[1], when = "5850ms..5900ms",
+        mend = "2s..3s"));
+} };
