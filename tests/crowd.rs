@@ -1,6 +1,8 @@
-//! More clients than fit: they wait at the acceptor, and cost those inside nothing.
+//! More clients than fit: they wait at the acceptor or for memory, and cost those inside nothing.
 
 use crate::broker::Broker;
+use crate::process::{DEADLINE, until};
+use crate::secured_cluster::SecuredCluster;
 use crate::wire::Wire;
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
@@ -9,6 +11,8 @@ use sordini_wire::message::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
 use sordini_wire::primitive::Records;
+use std::io::{ErrorKind, Read, Write};
+use std::net::TcpStream;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -19,9 +23,13 @@ const DESCRIPTORS: u32 = 256;
 const PLACES: usize = DESCRIPTORS as usize - 128 - 14 - 64 - 2 * 4;
 
 fn produce(wire: &mut Wire, topic: &str) -> i16 {
+    produce_value(wire, topic, b"v")
+}
+
+fn produce_value(wire: &mut Wire, topic: &str, value: &[u8]) -> i16 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
     let mut batch = BatchBuilder::new(Codec::None);
-    batch.push(since.as_millis() as i64, None, Some(b"v"), &[]);
+    batch.push(since.as_millis() as i64, None, Some(value), &[]);
     let records = Some(Records::from(batch.build()));
     let partition_data = vec![PartitionProduceData { records, ..Default::default() }];
     let name = topic.into();
@@ -88,4 +96,50 @@ fn idle_clients_take_no_file_from_the_disk() {
         assert!(is_served(wire), "who leaves makes room");
     }
     broker.stop();
+}
+
+#[test]
+fn stalled_producers_take_bounded_memory_and_block_nobody() {
+    let data = tempfile::tempdir().expect("a scratch directory");
+    let broker = Broker::start(data.path(), &["--set", "memory.budget.bytes=33554432"]);
+    let mut producer = Wire::connect(broker.addr, DEADLINE).expect("a connection");
+    producer.create("orders").expect("created");
+    assert_eq!(produce(&mut producer, "orders"), 0);
+    let before = broker.resident_kib();
+    // All but the end of a Produce request: 76 MiB in all.
+    let mut part = 200_000_u32.to_be_bytes().to_vec();
+    part.resize(200_000, 0);
+    let connect = |_| {
+        let stream = TcpStream::connect(broker.addr).expect("a connection");
+        stream.set_nonblocking(true).expect("it is open");
+        (stream, &part[..])
+    };
+    let mut crowd = Vec::from_iter((0..400).map(connect));
+    until("an eviction", || {
+        let mut is_any_closed = false;
+        for (stream, rest) in &mut crowd {
+            let written = stream.write(rest).unwrap_or(0);
+            *rest = &rest[written..];
+            let read = stream.read(&mut [0]);
+            is_any_closed |= !read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock);
+        }
+        let grown_mib = broker.resident_kib().saturating_sub(before) >> 10;
+        assert!(grown_mib < 32, "the broker has grown by {grown_mib} MiB");
+        is_any_closed
+    });
+    assert_eq!(produce(&mut producer, "orders"), 0);
+    assert_eq!(produce_value(&mut producer, "orders", &[0; 30_000]), 0);
+}
+
+#[test]
+fn producers_beyond_the_budget_all_advance_over_tls_with_a_node_down() {
+    // Node 1 serves its sockets on the event loop, and node 2 on a network thread.
+    let mut cluster = SecuredCluster::found(|_, id| {
+        let threads = format!("num.network.threads={}", id - 1);
+        ["--set", "memory.budget.bytes=33554432", "--set", &threads].map(String::from).to_vec()
+    });
+    cluster.ok(1, "topic create load --partitions 6 --replicas 3", "");
+    cluster.stop(3);
+    let load = "--connections 600 --request-bytes 100000 --seconds 1 --warm-up 0.01";
+    cluster.ok(1, &format!("bench small --topic load {load}"), "");
 }

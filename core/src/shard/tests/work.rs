@@ -322,6 +322,22 @@ fn a_connection_is_not_read_while_other_large_requests_wait() {
 }
 
 #[test]
+fn reads_are_rationed_while_first_reads_add_up() {
+    let mut rig = Rig::within(Limits { intake_bytes_max: 1 << 20, ..Limits::default() });
+    let mut head = frame(&produce("orders", batch(Codec::None, 0, &vec![0; 200_000])), PRODUCE);
+    head.truncate(60_000);
+    let (conns, mut out) = ((2..50).map(ConnId), Outbox::default());
+    let begin = |conn| [opened(conn), Event::Bytes { conn, bytes: head.clone() }];
+    let ends = conns.clone().map(|conn| Event::Closed { conn, why: CloseReason::Peer });
+    for event in conns.flat_map(begin).chain(ends) {
+        rig.shard.step(rig.now, event, &mut out);
+        rig.shard.invariants();
+    }
+    out.net.retain(|op| matches!(op, NetOp::Ration(_)));
+    assert!(matches!(out.net[..], [NetOp::Ration(true), NetOp::Ration(false)]));
+}
+
+#[test]
 fn only_long_work_goes_to_the_workers() {
     let mut rig = Rig::new();
     rig.slow = true;
