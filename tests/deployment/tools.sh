@@ -1,11 +1,10 @@
-# Sourced from the repository's root: puts helm, docker-compose and Prometheus on the PATH.
+# Sourced from the repository's root: puts helm and Prometheus on the PATH.
 # Missing ones are installed below target/tools, from conda-forge and from Debian.
 PATH=$PATH:$PWD/target/tools/conda/bin:$PWD/target/tools/debian/usr/bin
 
-need_helm_and_compose() {
-    command -v helm > /dev/null && command -v docker-compose > /dev/null ||
-        micromamba create --quiet --yes -p "$PWD/target/tools/conda" -c conda-forge \
-            kubernetes-helm docker-compose
+need_helm() {
+    command -v helm > /dev/null ||
+        micromamba create --quiet --yes -p "$PWD/target/tools/conda" -c conda-forge kubernetes-helm
 }
 
 # conda-forge's package lacks promtool, and installing Debian's would start a service.
