@@ -248,6 +248,15 @@ pub struct MutantsArgs {
     /// Run only each mutant's own scenario, not the swarm
     #[arg(long)]
     scripts: bool,
+    /// Run only the swarm, not each mutant's own scenario
+    #[arg(long, conflicts_with = "scripts")]
+    swarm: bool,
+    /// End a search after so many seeds that reach its mutant
+    #[arg(long, value_name = "N")]
+    reruns: Option<u64>,
+    /// Keep the runs without a mutant in this file, and reuse those of the same build
+    #[arg(long, value_name = "FILE")]
+    baseline: Option<PathBuf>,
     /// Directory of the mutants' scenarios
     #[arg(long, default_value = "scenarios/mutants")]
     folder: PathBuf,
@@ -466,7 +475,8 @@ Examples:
 const MUTANTS_EXAMPLES: &str = "\
 Examples:
   sordini sim mutants S01 --scripts
-  sordini sim mutants --bases 5 --time 120s";
+  sordini sim mutants --bases 5 --time 120s
+  sordini sim mutants X01 --bases 1 --seeds 0..1500 --time 1h --baseline runs.jsonl";
 
 #[cfg(test)]
 mod tests {

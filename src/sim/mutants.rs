@@ -4,10 +4,13 @@
 //! several first seeds. A seed that fails without the mutant too kills nothing, and is told. A process has one active
 //! mutant at a time, and one core hunts: times are those that this core worked, whatever else the machine did.
 
-use super::hunt::{Kill, hunt};
+mod baseline;
+
+use super::hunt::{Run, hunt};
 use super::{MutantsArgs, SWARM, Verdict, evidence, scenario};
 use crate::output::{print_or_stop as print, table};
 use anyhow::{Context, Result, ensure};
+use baseline::Baseline;
 use sordini_mutant::{MUTANTS, Mutant, NONDETERMINISM};
 use sordini_sim::progress::NO_HANG;
 use std::fmt::Write;
@@ -33,7 +36,7 @@ struct Found {
 struct Row {
     mutant: &'static Mutant,
     /// By its own scenario; what is wrong if that does not kill it, or fails without.
-    script: Result<Kill, String>,
+    script: Option<Result<(String, Run), String>>,
     /// By the swarm, from each base.
     swarm: Vec<Option<Found>>,
 }
@@ -49,11 +52,15 @@ pub fn run(args: &MutantsArgs) -> Result<Verdict> {
             && !m.is_only_costly()
             && (args.ids.is_empty() || args.ids.iter().any(|id| id == m.id))
     };
+    let mut baseline =
+        args.baseline.as_deref().map(Baseline::open).transpose()?.unwrap_or_default();
     let mut rows = Vec::new();
     for mutant in MUTANTS.iter().filter(wanted) {
-        let script = script(args, mutant)?;
+        let script = if args.swarm { None } else { Some(script(args, mutant)?) };
         let bases = if args.scripts { 0 } else { args.bases };
-        let swarm = (0..bases).map(|base| swarm(args, mutant, base)).collect::<Result<_>>()?;
+        let swarm = (0..bases)
+            .map(|base| swarm(args, mutant.id, base, &mut baseline))
+            .collect::<Result<_>>()?;
         let row = Row { mutant, script, swarm };
         print(&format!("{}\n", row.cells().join("  ")))?;
         rows.push(row);
@@ -69,43 +76,54 @@ pub fn run(args: &MutantsArgs) -> Result<Verdict> {
 }
 
 /// Its own scenario with the mutant and without.
-fn script(args: &MutantsArgs, mutant: &Mutant) -> Result<Result<Kill, String>> {
+fn script(args: &MutantsArgs, mutant: &Mutant) -> Result<Result<(String, Run), String>> {
     let file = args.folder.join(format!("{}.toml", mutant.id));
     let seeds = scenario(&file)?.all_seeds();
-    if let Some(kill) = hunt(None, &file, seeds.clone(), None)? {
-        return Ok(Err(format!("FAILS WITHOUT IT ({})", kill.check)));
+    if let Some(check) = hunt(None, &file, seeds.clone())?.check {
+        return Ok(Err(format!("FAILS WITHOUT IT ({check})")));
     }
-    let kill = hunt(Some(mutant.id), &file, seeds, None)?;
-    Ok(kill.ok_or_else(|| "SURVIVED".to_owned()))
+    let run = hunt(Some(mutant.id), &file, seeds)?;
+    Ok(run.check.clone().map(|check| (check, run)).ok_or_else(|| "SURVIVED".to_owned()))
 }
 
-/// The first failing seed of a swarm from `base` on.
-fn swarm(args: &MutantsArgs, mutant: &Mutant, base: u64) -> Result<Option<Found>> {
-    let drawn = Path::new(SWARM);
-    let [mut from, to] = [args.seeds.from, args.seeds.to].map(|seed| seed + base * BASES_APART);
-    let (first, mut worked) = (from, Duration::ZERO);
-    while let Some(left) = args.time.checked_sub(worked) {
-        let Some(kill) = hunt(Some(mutant.id), drawn, from..to, Some(left))? else { break };
-        worked += kill.after;
-        if hunt(None, drawn, kill.seed..kill.seed + 1, None)?.is_none() {
-            if kill.check == NO_HANG {
-                print(&format!("seed {} hangs with {}\n", kill.seed, mutant.id))?;
-            }
-            return Ok(Some(Found {
-                seeds: kill.seed - first + 1,
-                after: worked,
-                check: kill.check,
-            }));
+/// The first failing seed of a swarm from `base` on. Seeds that do not reach the mutant are not
+/// rerun, but count with the time of their baseline.
+fn swarm(
+    args: &MutantsArgs,
+    id: &str,
+    base: u64,
+    baseline: &mut Baseline,
+) -> Result<Option<Found>> {
+    let [from, to] = [args.seeds.from, args.seeds.to].map(|seed| seed + base * BASES_APART);
+    let (mut seeds, mut reruns, mut changed, mut after) = (0, 0, 0, Duration::ZERO);
+    for seed in from..to {
+        if after > args.time || args.reruns == Some(reruns) {
+            break;
         }
-        print(&format!("seed {} fails without any mutant: {}\n", kill.seed, kill.check))?;
-        from = kill.seed + 1;
+        let plain = baseline.run(seed)?;
+        seeds += 1;
+        if plain.check.is_some() || !plain.reached.iter().any(|reached| reached == id) {
+            after += Duration::try_from_secs_f64(plain.cpu_s)?;
+            continue;
+        }
+        let run = hunt(Some(id), Path::new(SWARM), seed..seed + 1)?;
+        after += Duration::from_secs_f64(run.cpu_s);
+        if let Some(check) = run.check {
+            if check == NO_HANG {
+                print(&format!("seed {seed} hangs with {id}\n"))?;
+            }
+            return Ok(Some(Found { check, seeds, after }));
+        }
+        reruns += 1;
+        changed += u64::from(run.trace != plain.trace);
     }
+    print(&format!("{reruns} of {seeds} seeds reach {id}, and it changes {changed}\n"))?;
     Ok(None)
 }
 
 impl Row {
     fn is_killed(&self) -> bool {
-        self.script.is_ok() && self.swarm.iter().all(Option::is_some)
+        !matches!(self.script, Some(Err(_))) && self.swarm.iter().all(Option::is_some)
     }
 
     /// One cell for each base.
@@ -126,7 +144,10 @@ impl Row {
 
     fn cells(&self) -> Vec<String> {
         let list = |tell| self.bases(tell).collect::<Vec<_>>().join(" ");
-        let script = self.script.as_ref().map_or_else(Clone::clone, |kill| kill.check.clone());
+        let script = match &self.script {
+            Some(Ok((what, _)) | Err(what)) => what.clone(),
+            None => "-".to_owned(),
+        };
         vec![
             self.mutant.id.to_owned(),
             script,
@@ -181,10 +202,11 @@ fn page(args: &MutantsArgs, rows: &[Row]) -> String {
     let _ = writeln!(out, "|---|---|---|---|{lines}---|");
     for row in rows {
         let script = match &row.script {
-            Ok(k) => {
-                format!("{}, {} events, {} ms", k.check, k.events, k.after.as_millis().max(1))
+            Some(Ok((check, run))) => {
+                format!("{check}, {} events, {:.0} ms", run.events, (run.cpu_s * 1e3).max(1.0))
             }
-            Err(what) => what.clone(),
+            Some(Err(what)) => what.clone(),
+            None => "-".to_owned(),
         };
         let tell = |k: &Found| format!("{} seeds, {:.1} s", k.seeds, k.after.as_secs_f64());
         let hunts = row.bases(&tell).collect::<Vec<_>>().join(" | ");

@@ -9,7 +9,9 @@
 //! This is a crate of its own and knows nothing, so that every pure crate can know it, and one feature is enough.
 
 #[cfg(feature = "mutants")]
-pub use active::{Mutant, NONDETERMINISM, activate, is_active, shuffle};
+pub use active::{
+    Mutant, NONDETERMINISM, activate, is_active, is_chosen, reach_if, reached, shuffle,
+};
 #[cfg(feature = "mutants")]
 pub use table::MUTANTS;
 
@@ -27,11 +29,24 @@ macro_rules! mutant {
 }
 
 /// `mutant!(S01, right, wrong)`: `right`, unless S01 is the active mutant.
+///
+/// A `wrong` of `true` or `false` is reached only where `right` differs. If `right` has side
+/// effects, put that literal in braces.
 #[cfg(feature = "mutants")]
 #[macro_export]
 macro_rules! mutant {
+    ($id:ident, $right:expr, true) => {
+        $crate::mutant!(@flag $id, $right, true)
+    };
+    ($id:ident, $right:expr, false) => {
+        $crate::mutant!(@flag $id, $right, false)
+    };
+    (@flag $id:ident, $right:expr, $wrong:expr) => {{
+        let number = const { $crate::Mutant::number(stringify!($id)) };
+        if $crate::is_active(number) { $wrong } else { $crate::reach_if(number, $right, $wrong) }
+    }};
     ($id:ident, $right:expr, $wrong:expr) => {
-        if $crate::is_active(const { $crate::Mutant::number(stringify!($id)) }) {
+        if $crate::is_chosen(const { $crate::Mutant::number(stringify!($id)) }) {
             $wrong
         } else {
             $right
@@ -43,7 +58,7 @@ macro_rules! mutant {
 mod active {
     use super::MUTANTS;
     use std::hash::{BuildHasher, RandomState};
-    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
     /// A known bug.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +85,8 @@ mod active {
 
     /// Number of the active one, from 1; 0 is none.
     static ACTIVE: AtomicUsize = AtomicUsize::new(0);
+    /// By row.
+    static REACHED: [AtomicBool; MUTANTS.len()] = [const { AtomicBool::new(false) }; MUTANTS.len()];
 
     impl Mutant {
         /// The number of a mutant's row, from 1; an error of the compiler if it has none.
@@ -97,6 +114,33 @@ mod active {
     #[inline]
     pub fn is_active(number: usize) -> bool {
         ACTIVE.load(Ordering::Relaxed) == number
+    }
+
+    /// The same at its place in the code, which is thereby reached.
+    pub fn is_chosen(number: usize) -> bool {
+        reach(number);
+        is_active(number)
+    }
+
+    /// Returns `right`. The mutant is reached if its value differs.
+    pub fn reach_if(number: usize, right: bool, wrong: bool) -> bool {
+        if right != wrong {
+            reach(number);
+        }
+        right
+    }
+
+    fn reach(number: usize) {
+        // Repeated stores would make threads contend for the cache line.
+        if !REACHED[number - 1].load(Ordering::Relaxed) {
+            REACHED[number - 1].store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// The mutants that this process has reached. With any other, it would have run the same.
+    pub fn reached() -> impl Iterator<Item = &'static Mutant> {
+        let rows = MUTANTS.iter().zip(&REACHED);
+        rows.filter(|(_, flag)| flag.load(Ordering::Relaxed)).map(|(mutant, _)| mutant)
     }
 
     /// Makes a mutant the active one, or none. False if there is no such mutant.
