@@ -3,7 +3,7 @@
 //!
 //! Such a run costs more than an ordinary one, so they are few, and each follows a story.
 
-use super::draft::{Draft, Keys, keys, set};
+use super::draft::{Draft, Keys, keys, own, set};
 use super::{BadInput, Params};
 use crate::chance::{Chance, Entity, Purpose};
 use toml::Table;
@@ -76,6 +76,7 @@ pub(super) fn draw(seed: u64) -> Option<Draft> {
     };
     story(&mut plot);
     plot.bystanders();
+    plot.dimensions();
     Some(plot.finish())
 }
 
@@ -146,6 +147,25 @@ impl Plot<'_> {
         }
         if self.chance.odds(1, 16) {
             self.mode = "advise";
+        }
+    }
+
+    /// What any story may meet. The moves are then not predicted, since sizes and speeds vary.
+    fn dimensions(&mut self) {
+        if self.mode != "repair" || !self.chance.odds(1, 3) {
+            return;
+        }
+        set!(self.draft.head, steady = false);
+        if self.chance.odds(1, 2) {
+            let local = *self.chance.pick(&["all", "all", "bytes"]);
+            self.draft.load("tiering", keys!(local = local, segment = 20_000));
+        }
+        if self.chance.odds(1, 2) {
+            set!(self.draft.broker, "reassignment.max.concurrent.copies" = 1);
+        }
+        if self.chance.odds(1, 2) {
+            let (node, own) = (self.any_node(), own(self.chance, "disk_stuck"));
+            self.fault("disk_stuck", &node, (self.span_ms - 200, FOR_GOOD_MS), own);
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Each has its own RNG stream, so it changes no other draw of a seed.
 
-use super::draft::{Draft, Keys, keys, set};
+use super::draft::{Draft, Keys, keys, own, set};
 use super::shape::Shape;
 use crate::chance::{Chance, Entity, Purpose};
 
@@ -50,8 +50,18 @@ fn balancing(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
         draft.broker,
         "balance.mode" = "repair",
         "balance.interval.ms" = 200,
-        "balance.node.timeout.ms" = chance.pick(&[1000, 2000]),
+        "balance.node.timeout.ms" = chance.pick(&[1000, 1000, 2000, 600_000]),
         "balance.cooldown.ms" = 1000,
         "balance.window.ms" = 3000
     );
+    if chance.odds(1, 2) {
+        set!(draft.broker, "reassignment.max.concurrent.copies" = 1);
+    }
+    // Few of the ordinary faults stay, and only those leave something to repair.
+    for (kind, one_in) in [("power_loss", 2), ("disk_stuck", 3)] {
+        if shape.nodes > 3 && chance.odds(1, one_in) {
+            let last_second = (shape.span_s * 1000 - 1000, shape.span_s);
+            draft.fault(kind, 1, last_second, "100s..101s", own(chance, kind));
+        }
+    }
 }

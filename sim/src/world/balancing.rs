@@ -16,6 +16,7 @@
 //! | `decisions` | `balance_calm` and `balance_harmless` |
 //! | `goals` | `heals`, `leaders_leave`, `votes_placed` and `balance_reaches` |
 //! | `deadline` | `heals`, where a scenario names it |
+//! | `heals` | `heals` under any load |
 //! | `explained` | `explain_true` |
 //! | `fitness` | lost marks, and the leaders of tiered partitions |
 //! | `stalls` | `repair_explained` |
@@ -25,6 +26,7 @@ mod decisions;
 mod explained;
 mod fitness;
 mod goals;
+mod heals;
 mod layout;
 mod settings;
 mod stalls;
@@ -94,9 +96,14 @@ impl World {
             return Ok(());
         }
         self.judge_decisions(id)?;
-        if self.sample_timeline() && self.predicts_balance() {
-            self.judge_losses()?;
+        if !self.sample_timeline() {
+            return Ok(());
+        }
+        if self.informed_metadata().is_some_and(|m| m.feature_level() == FeatureLevel::LATEST) {
             self.judge_tiered_leaders()?;
+        }
+        if self.predicts_balance() {
+            self.judge_losses()?;
             self.judge_replacement()?;
             self.judge_explanation()?;
         }
@@ -115,7 +122,9 @@ impl World {
 
     fn judge_balance(&mut self) -> Result<(), Failure> {
         let timers = Settings::read(&self.scenario, &Metadata::default());
-        let patience = 2 * (NOTICE + timers.timeout) + 4 * (timers.window + timers.cooldown);
+        let is_awaited = self.scenario.is_steady || timers.replaces_in_a_run();
+        let timeout = if is_awaited { timers.timeout } else { 0 };
+        let patience = 2 * (NOTICE + timeout) + 4 * (timers.window + timers.cooldown);
         let patience = patience + 10 * SECOND;
         if patience > 2 * PATIENCE {
             self.looks.entry(SETTLES).or_default().excuses(true);

@@ -49,6 +49,7 @@ impl Machine {
 #[derive(Clone, Debug)]
 pub(super) struct Placed {
     pub name: String,
+    pub log: LogId,
     pub replicas: Vec<u32>,
     pub leader: Option<u32>,
     pub bytes: u64,
@@ -158,6 +159,7 @@ impl World {
             let racks: Vec<String> = racks.filter(|r| !r.is_empty()).map(str::to_owned).collect();
             partitions.extend(topic.partitions.iter().enumerate().map(|(index, one)| Placed {
                 name: format!("{}-{index}", topic.name),
+                log: one.log,
                 replicas: ids(&one.replicas),
                 leader: self.leader(one.log).map(|leader| leader.id),
                 bytes: timeline.size(one.log, self.now),

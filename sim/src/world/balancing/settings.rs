@@ -68,6 +68,11 @@ impl Settings {
         }
     }
 
+    /// Whether a run can wait until an absent node counts as lost.
+    pub fn replaces_in_a_run(&self) -> bool {
+        self.timeout <= crate::world::audit::PATIENCE
+    }
+
     /// How long a new controller watches an unreachable node itself.
     pub fn watch(&self) -> Nanos {
         (6 * self.interval).min(self.timeout)

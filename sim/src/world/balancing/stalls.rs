@@ -19,9 +19,9 @@ const PERIOD: Nanos = 200 * MS;
 /// Everything must be repaired or named for so long, which outlasts a process in a crash loop.
 const STABLE: Nanos = SECOND;
 /// Percentage points by which a disk may differ from its last report.
-const DISK_SLACK: u64 = 3;
+pub(super) const DISK_SLACK: u64 = 3;
 /// Only other files can fill so large a disk in a run, and then the limit does not apply.
-const LARGE_DISK: u64 = 10 << 30;
+pub(super) const LARGE_DISK: u64 = 10 << 30;
 
 /// What an operator does about an obstacle, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,7 +81,7 @@ impl World {
                 }
                 applied.push(remedy);
             }
-            Ok(())
+            fork.await_refills(patience)
         })
     }
 
@@ -118,10 +118,10 @@ impl World {
                     return Ok(remedy);
                 }
                 Some(Ok(_)) => {}
-                Some(Err(what)) if is_late => {
+                Some(Err((check, what))) if is_late => {
                     let (from, to) = (began / MS, self.now / MS);
                     let what = format!("from {from} to {to} ms, with remedies {applied:?}: {what}");
-                    return Err(Failure::new(CHECK, what));
+                    return Err(Failure::new(check, what));
                 }
                 // A missing controller is a matter for the availability check.
                 None if is_late => break,
@@ -133,7 +133,7 @@ impl World {
     }
 
     /// Whether the cluster is set to repair itself, and a quorum of its voters can work.
-    fn owes_repairs(&self) -> bool {
+    pub(super) fn owes_repairs(&self) -> bool {
         self.informed_metadata().is_some_and(|metadata| {
             metadata.feature_level() == FeatureLevel::LATEST
                 && Settings::read(&self.scenario, metadata).pursues(Goal::DiskSpace)
@@ -161,14 +161,26 @@ impl World {
     }
 
     /// The first remedy that the controller asks for, or a defect for which it names none.
-    fn next_remedy(&self, applied: &[Remedy]) -> Option<Result<Option<Remedy>, String>> {
+    fn next_remedy(
+        &self,
+        applied: &[Remedy],
+    ) -> Option<Result<Option<Remedy>, (&'static str, String)>> {
         let metadata = self.leader(LogId::METADATA)?.shard.node().metadata();
         let (Plan { blocked, running, .. }, mut remedies) = (self.controller_plan()?, Vec::new());
+        let fails = |check: &'static str, what: String| {
+            Some(Err((check, format!("{what}; blocked: {blocked:?}; running: {running:?}"))))
+        };
+        if let Some(what) = self.possible_repair(&blocked) {
+            return fails(super::HEALS, what);
+        }
+        // Whatever else is broken may wait for an absent node.
+        if !Settings::read(&self.scenario, metadata).replaces_in_a_run() {
+            return Some(Ok(None));
+        }
         for defect in self.short_partitions(metadata).into_iter().chain(self.full_disks(metadata)) {
             let named = blocked.iter().filter(|one| defect.is_named_by(one)).filter_map(Remedy::of);
             let Some(remedy) = named.filter(|remedy| !applied.contains(remedy)).min() else {
-                let what = defect.what;
-                return Some(Err(format!("{what}; blocked: {blocked:?}; running: {running:?}")));
+                return fails(CHECK, defect.what);
             };
             remedies.push(remedy);
         }

@@ -1,0 +1,126 @@
+//! `heals` under any load: a repair that the true state permits is done, whatever the controller
+//! says about nodes and space. It runs in the fork of `repair_explained`.
+
+use super::HEALS;
+use super::layout::{Layout, Machine, Placed};
+use super::stalls::{DISK_SLACK, LARGE_DISK};
+use super::timeline::State;
+use crate::failure::Failure;
+use crate::heap::{Nanos, SECOND};
+use crate::world::World;
+use sordini_core::base::balance::{Blocked, Goal, Obstacle};
+use sordini_core::metadata::NodeId;
+
+impl Layout {
+    /// Whether a node could take a replica from another, without crowding a rack.
+    fn keeps_racks(&self, partition: &Placed, from: u32, to: u32) -> bool {
+        let rack = |id: u32| self.nodes.get(&id).map(|node| &node.rack);
+        let others = || partition.replicas.iter().filter(move |id| **id != from);
+        let neighbours = |of: u32| others().filter(|id| rack(**id) == rack(of)).count();
+        neighbours(to) <= neighbours(from)
+    }
+
+    fn can_relieve(&self, partition: &Placed) -> bool {
+        let limit = self.settings.disk_percent;
+        let is_full = |node: &&Machine| {
+            node.state != State::Down
+                && node.disk < Some(LARGE_DISK)
+                && node.fill_with(0) > limit + DISK_SLACK
+        };
+        let mut full =
+            partition.replicas.iter().filter_map(|id| self.nodes.get(id)).filter(is_full);
+        partition.bytes > 0
+            && !partition.is_pinned
+            && !partition.is_moving
+            && full.any(|from| {
+                self.targets(partition, limit).any(|to| self.keeps_racks(partition, from.id, to.id))
+            })
+    }
+
+    fn can_replace(&self, partition: &Placed) -> bool {
+        let is_gone = |node: &Machine| node.is_lost && node.state == State::Down;
+        let limit = self.settings.disk_limit(Goal::Replication);
+        partition.replicas.iter().filter_map(|id| self.nodes.get(id)).any(is_gone)
+            && (partition.is_moving || self.targets(partition, limit).next().is_some())
+    }
+
+    fn replicas_on(&self, node: u32) -> usize {
+        self.partitions.iter().filter(|partition| partition.replicas.contains(&node)).count()
+    }
+}
+
+impl World {
+    /// Describes the possible repairs, if they outnumber those with an obstacle of their own.
+    pub(super) fn possible_repair(&self, blocked: &[Blocked]) -> Option<String> {
+        use Obstacle::{Corrupt, Outrun, Pinned, Stalled};
+        let (layout, mut offloaded) = (self.layout()?, self.layout()?);
+        for node in offloaded.nodes.values_mut() {
+            node.used = node.used.saturating_sub(self.uploaded_bytes(node.id));
+        }
+        let led = layout.partitions.iter().filter(|partition| partition.leader.is_some());
+        let possible = led.filter(|one| layout.can_relieve(one) || offloaded.can_replace(one));
+        let names = Vec::from_iter(possible.map(|partition| &partition.name));
+        let own =
+            blocked.iter().filter(|b| matches!(b.obstacle, Corrupt | Outrun | Pinned | Stalled));
+        (names.len() as u64 > own.map(|one| one.count).sum::<u64>())
+            .then(|| format!("{names:?} could leave a lost node or a full disk"))
+    }
+
+    /// The bytes of a node's closed segments that the object store has too.
+    fn uploaded_bytes(&self, id: u32) -> u64 {
+        let machine = &self.nodes[id as usize];
+        let (node, mut bytes) = (machine.shard.node(), 0);
+        for partition in node.partitions().values().filter(|_| machine.listening) {
+            let Some(manifest) = node.metadata().manifest(partition.place()) else { continue };
+            let closed = node.storage().segments(partition.log).iter().rev().skip(1);
+            bytes += closed.filter(|s| s.next <= manifest.end).map(|s| s.bytes).sum::<u64>();
+        }
+        bytes
+    }
+
+    /// Ends the faults. A node that was replaced must then get replicas again.
+    pub(super) fn await_refills(&mut self, patience: Nanos) -> Result<(), Failure> {
+        let Some(layout) = self.layout() else { return Ok(()) };
+        let metadata = self.informed_metadata();
+        let was_marked = |id: &u32| {
+            metadata.is_some_and(|metadata| metadata.balance().marks(NodeId(*id as i32)).is_some())
+        };
+        let empty = layout.nodes.keys().copied().filter(|id| layout.replicas_on(*id) == 0);
+        let emptied = Vec::from_iter(empty.filter(was_marked));
+        if emptied.is_empty() {
+            return Ok(());
+        }
+        self.heal();
+        let end = self.now + patience;
+        self.pause(2 * SECOND)?;
+        while let Some(what) = emptied.iter().find_map(|id| self.possible_refill(*id)) {
+            if self.now > end {
+                let blocked = self.controller_plan().map(|plan| plan.blocked);
+                return Err(Failure::new(HEALS, format!("{what}; blocked: {blocked:?}")));
+            }
+            self.pause(SECOND / 2)?;
+        }
+        self.looks.entry(HEALS).or_default().judge();
+        Ok(())
+    }
+
+    fn possible_refill(&self, id: u32) -> Option<String> {
+        let (layout, metadata) = (self.layout()?, self.informed_metadata()?);
+        let to = layout.nodes.get(&id).filter(|to| !to.is_closed && !to.is_demoted)?;
+        let replicas: usize = layout.partitions.iter().map(|one| one.replicas.len()).sum();
+        let is_due = self.owes_repairs()
+            && layout.replicas_on(id) == 0
+            && replicas >= layout.nodes.len()
+            && layout.nodes.values().all(|node| node.state == State::Well);
+        let found = layout.partitions.iter().find(|one| {
+            let gives =
+                |from: &u32| layout.replicas_on(*from) > 1 && layout.keeps_racks(one, *from, id);
+            metadata.balance().reason(one.log).goal() == Some(Goal::Replication)
+                && !one.is_pinned
+                && one.leader_racks.is_empty()
+                && to.fill_with(2 * one.bytes) + 15 <= layout.settings.disk_percent
+                && one.replicas.iter().any(gives)
+        })?;
+        is_due.then(|| format!("node {id} is back and stays empty, but could take {}", found.name))
+    }
+}
