@@ -6,6 +6,7 @@
 mod audit;
 mod entry;
 mod intake;
+mod invariants;
 mod logins;
 mod ordering;
 mod reading;

@@ -4,6 +4,8 @@
 //! the core, when metrics are scraped, and only the metrics that were requested are shown. Nothing
 //! is kept of a client of which none are, so that it cannot displace the others.
 
+mod invariants;
+
 use crate::auth::Principal;
 use crate::base::ConnId;
 use crate::base::rows::ClientMetricsRow;

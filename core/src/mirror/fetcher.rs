@@ -1,5 +1,7 @@
 //! The partitions of one mirror that this node leads, and the brokers that they are fetched from.
 
+mod invariants;
+
 use super::copier::{Action, Actions, Copier, Draft, Logs, Route};
 use super::link::{Link, Owner, Shared};
 use super::locator::Locator;

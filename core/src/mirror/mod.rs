@@ -13,6 +13,7 @@ mod director;
 mod fetcher;
 #[cfg(test)]
 mod fixture;
+mod invariants;
 mod keyring;
 mod link;
 mod locator;

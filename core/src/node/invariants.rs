@@ -1,6 +1,7 @@
 //! Compares derived state with its recomputation, before a client can notice a difference.
 
 use super::Node;
+use crate::context::Stage;
 
 impl Node {
     /// Checks indexes, timers and counters between two turns. It visits all state, so only the
@@ -16,5 +17,11 @@ impl Node {
         self.reads.invariants(&self.replicas, &self.waits);
         self.coordinators.invariants();
         self.deliveries.invariants();
+        if self.local.stage == Stage::Serving {
+            self.replicas.invariants();
+        }
+        self.controller.invariants();
+        self.maintenance.tiering.invariants();
+        self.mirrors.invariants();
     }
 }

@@ -22,6 +22,7 @@ pub(crate) mod events;
 mod extents;
 mod follower_reads;
 mod health;
+mod invariants;
 mod leaders;
 mod leadership;
 mod load;

@@ -2,6 +2,8 @@
 //!
 //! Every component may read them. Only `replicas` gets mutable access to a partition.
 
+mod invariants;
+
 use super::events::Step;
 use super::snapshots::incomplete_state;
 use crate::base::DirectoryId;

@@ -3,6 +3,8 @@
 //! Raft has one Append in flight for each partition and follower. Without this bound, a node that
 //! catches up on many partitions would have its leaders read that many at once.
 
+mod invariants;
+
 use super::follower_reads::FollowerReads;
 use crate::peers::Peers;
 use sordini_btree::BTreeMap;

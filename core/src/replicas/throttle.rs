@@ -4,6 +4,8 @@
 //! the same node tell each other, and each takes an equal share. Budgets are refilled once per
 //! tick, and a batch that exceeds one leaves a debt.
 
+mod invariants;
+
 use super::follower_reads::FollowerReads;
 use super::partitions::Partitions;
 use crate::config::broker::BrokerConfig;

@@ -7,6 +7,8 @@
 //! request may use all of that, since a worker would only add to its latency. Under load a batch
 //! waits for the next commit batch anyway, and stays only if it costs less than its hand-over.
 
+mod invariants;
+
 use super::partitions::Partitions;
 use crate::base::{ConnId, RequestId};
 use crate::context::TurnContext;

@@ -66,6 +66,7 @@ impl Shard {
     /// If a counter differs from its recomputation, or a bound is exceeded.
     pub fn invariants(&self) {
         self.node.invariants();
+        self.connection_invariants();
         self.reading.intakes.iter().for_each(Intake::invariants);
         let loose_bytes: u64 = self.sessions.values().map(|session| session.loose_bytes).sum();
         assert_eq!(self.reading.loose_bytes, loose_bytes, "the bytes of unserved requests");

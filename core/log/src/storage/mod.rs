@@ -19,6 +19,7 @@ mod cleaned;
 mod completions;
 mod eviction;
 mod holdings;
+mod invariants;
 mod life;
 mod mend;
 mod missing;

@@ -13,6 +13,8 @@
 //! it. Logs then linger for as long as appends go on, usually until the next checkpoint, which
 //! writes them in [waves](super::waves).
 
+mod invariants;
+
 use super::waves::Waves;
 use super::{Storage, StorageConfig};
 use crate::disk::{DiskErrorKind, DiskOk, DiskOp, DiskResult, Done, LogFile, OpKind, SegmentStep};

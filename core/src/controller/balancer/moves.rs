@@ -2,6 +2,8 @@
 //!
 //! The rest of a plan is not stored. It is dropped once anything that it was based on has changed.
 
+mod invariants;
+
 use super::Balancer;
 use super::marks::Verdicts;
 use super::round::Round;

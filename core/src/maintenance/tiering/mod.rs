@@ -6,6 +6,7 @@
 mod batch;
 mod custody;
 mod cuts;
+mod invariants;
 mod leader;
 mod markers;
 mod merge;

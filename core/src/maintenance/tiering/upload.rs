@@ -7,6 +7,8 @@
 //! Chunks that replace others take the same path, because any change of a manifest voids the
 //! uploads in flight: those of a merge, and lost ones that the log still has.
 
+mod invariants;
+
 use super::Warning;
 use super::merge::Merged;
 use super::scrub::{Check, Finding, Object, Part};

@@ -4,6 +4,8 @@
 //! sent, and concurrent readers share it. A stream holds a run until it has passed it; what nobody
 //! holds stays for other readers while there is room. [`super::loader`] decides what is requested.
 
+mod invariants;
+
 use super::missing::MissingChunks;
 use super::streams::{Reader, Stream, StreamId, Streams};
 use super::tasks::{Purpose, StoreTasks};

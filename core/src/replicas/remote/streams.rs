@@ -3,6 +3,8 @@
 //! A *stream* is one reader's progress in one log. It outlives the reader's requests, so that what
 //! a request has missed is loaded meanwhile, and kept for the next.
 
+mod invariants;
+
 use crate::base::ConnId;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono, Offset};

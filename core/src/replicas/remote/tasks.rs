@@ -1,5 +1,7 @@
 //! The requests to the object store: their turns on the link, their timeouts and their retries.
 
+mod invariants;
+
 use super::cache::Part;
 use super::link::{Ending, Link, Transfer};
 pub use crate::counts::StoreCounts;

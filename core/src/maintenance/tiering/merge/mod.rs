@@ -3,6 +3,7 @@
 //! It downloads a run of them, one at a time, and hands the result to [`Uploads`]. The old objects
 //! stay for as long as a kept recovery point names them.
 
+mod invariants;
 mod plan;
 
 use super::Warning;
