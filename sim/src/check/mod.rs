@@ -129,6 +129,10 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     ("no_conflict", "no node finds a peer's directory or messages in conflict with its own state"),
     ("wrong_disk_refused", "another node's disk is rejected unchanged, and a stale copy is fenced"),
     (COSTS, "reads, writes, messages, idle work and queues stay within the bounds of `--cost`"),
+    (
+        "inspection_true",
+        "`check` finds no damage on an intact disk, and paged metrics are complete",
+    ),
     ("levels_kept", "a node is sent and stores nothing above its feature level"),
     ("stops_in_turn", "the stop lease has one holder, who leaves every log a working majority"),
     ("kafka_loads", "Kafka's rules for loading groups accept every record in __consumer_offsets"),

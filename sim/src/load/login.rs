@@ -16,7 +16,7 @@ use crate::routing::Destination;
 use crate::scenario::{BadInput, Params, keys};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use bearer::TOKENS;
+use bearer::{TOKENS, forge};
 use hmac::{Hmac, KeyInit, Mac};
 use probes::{PROBES, Probe};
 use sha2::{Digest, Sha256};
@@ -66,7 +66,7 @@ enum Stage {
     Handshake,
     /// PLAIN's only message, or SCRAM's first.
     First,
-    /// SCRAM's last message, after this one of the server.
+    /// SCRAM's or a rejected token's last message, after this one of the server.
     Final(String),
     Authenticated,
     /// The broker is about to close the connection.
@@ -144,7 +144,6 @@ impl Login {
             Stage::Authenticated => return Some(probe.request(ctx, name)),
             Stage::Handshake => {
                 (self.is_wrong, self.began_ms) = (ctx.chance.odds(1, 8), ctx.wall_ms);
-                self.is_wrong &= !self.is_bearer;
                 let mechanism = Str::of(match self.user() {
                     ALICE => "SCRAM-SHA-256",
                     BOB => "PLAIN",
@@ -159,10 +158,13 @@ impl Login {
             Stage::First if self.is_bearer => {
                 let (groups, token) = *ctx.chance.pick(TOKENS);
                 self.groups = groups;
+                let token = if self.is_wrong { forge(token, ctx.chance) } else { token.into() };
                 format!("n,,\x01auth=Bearer {token}\x01\x01")
             }
             Stage::First if self.is_scram => format!("n,,{CLIENT_FIRST}"),
             Stage::First => format!("\0{BOB}\0{}", if self.is_wrong { "wrong" } else { "secret" }),
+            // RFC 7628: the client acknowledges the error.
+            Stage::Final(_) if self.is_bearer => "\x01".to_owned(),
             Stage::Final(first) => {
                 // The iteration count names the password.
                 let is_chosen =
@@ -180,7 +182,8 @@ impl Login {
         asked: &Asked,
         response: SaslAuthenticateResponse,
     ) -> Result<Outcome, Failure> {
-        if self.is_scram && self.stage == Stage::First && response.error_code == 0 {
+        let is_challenge = self.is_scram || self.is_bearer && !response.auth_bytes.is_empty();
+        if is_challenge && self.stage == Stage::First && response.error_code == 0 {
             self.stage = Stage::Final(String::from_utf8_lossy(&response.auth_bytes).into_owned());
             return Ok(Outcome::Step);
         }

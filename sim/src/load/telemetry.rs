@@ -22,6 +22,13 @@ pub const ROW: Row = Row {
 };
 
 const METRICS: &str = "org.apache.kafka.producer.";
+/// Each selects the client ID `sim`. With `\Q`, a pattern needs the translation from Java's syntax.
+const MATCHES: &[&str] = &[
+    "client_id=s.*",
+    r"client_id=\Qs\E[a-z&&[^x]]{2}\h*",
+    r"client_id=(?i)^(?:\QSI\E|\d+?)\p{Lower}",
+    r"client_id=(?<first>\x73)\Qi\E\w.?",
+];
 const INTERVAL_MS: u64 = 100;
 const THROTTLED: i16 = 89;
 const UNKNOWN_SUBSCRIPTION_ID: i16 = 117;
@@ -91,8 +98,11 @@ impl Load for Reporter {
         self.at_hand.sent(());
         Some(match (act, self.ids) {
             (Act::Subscribe, _) => {
-                let configs =
-                    [("metrics", METRICS.into()), ("interval.ms", INTERVAL_MS.to_string())];
+                let configs = [
+                    ("metrics", METRICS.into()),
+                    ("interval.ms", INTERVAL_MS.to_string()),
+                    ("match", MATCHES[ctx.chance.index(MATCHES.len())].into()),
+                ];
                 ctx.ask(&wire::set_configs((wire::CLIENT_METRICS_RESOURCE, "all"), &configs), 1, 0)
             }
             (Act::Push { is_wrong }, Some((client_instance_id, id))) => {

@@ -97,6 +97,8 @@ impl World {
         self.audit_indexes()?;
         self.take_census("at rest")?;
         self.in_fork(World::audit_closed_segments)?;
+        self.audit_inspection()?;
+        self.audit_fencing()?;
         let at_rest = self.clone();
         // A node that dies from now on has nothing left to lose: that excuses nothing.
         let lives = self.ledger.lives.clone();

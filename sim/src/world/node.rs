@@ -515,7 +515,7 @@ impl World {
                     fatal = Some(Remedy::Restart);
                 }
                 // No wrong disk is ever admitted here, so only a bug explains a conflict.
-                Fact::Warning(what) if what.contains(CONFLICT) => {
+                Fact::Warning(what) if what.contains(CONFLICT) && !self.old_disks.has_foreign => {
                     return Err(Failure::new("no_conflict", format!("node {id}: {what}")));
                 }
                 Fact::Drained => drained = true,

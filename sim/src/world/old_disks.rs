@@ -11,7 +11,7 @@ use sordini_core::seam::{Event, Fact, Machine, NodeId, Outbox};
 use sordini_log::disk::{Disk, DiskOp, Lane, OpKind};
 use sordini_log::{Mono, Now, Wall};
 
-const CHECK: &str = "wrong_disk_refused";
+pub(super) const CHECK: &str = "wrong_disk_refused";
 
 /// The state of these faults.
 #[derive(Clone, Debug, Default)]
@@ -24,6 +24,8 @@ pub struct OldDisks {
     unmounted: Option<(u32, Platter)>,
     /// What went wrong in a strike; reported after the next turn.
     violation: Option<String>,
+    /// Whether a node has another cluster's directory, which its peers rightly warn of.
+    pub(super) has_foreign: bool,
 }
 
 /// A process, and the highest journal sequence number that it knew of a directory.

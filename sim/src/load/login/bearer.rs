@@ -1,5 +1,21 @@
 //! Carol's OAuth tokens. They were signed once, with a key that was then discarded.
 
+use crate::chance::Chance;
+
+/// A token that no broker may accept.
+pub(super) fn forge(token: &str, chance: &mut Chance) -> String {
+    let mut parts: Vec<&str> = token.split('.').collect();
+    match chance.below(4) {
+        // {"sub":"carol","exp":100000000000}, which was never signed.
+        0 => parts[1] = "eyJzdWIiOiJjYXJvbCIsImV4cCI6MTAwMDAwMDAwMDAwfQ",
+        // {"alg":"none"}
+        1 => (parts[0], parts[2]) = ("eyJhbGciOiJub25lIn0", ""),
+        2 => parts[2] = &parts[2][4..],
+        _ => parts.truncate(2),
+    }
+    parts.join(".")
+}
+
 /// The groups in each token, and the token. None expires before the year 5000.
 pub(super) const TOKENS: &[(&[&str], &str)] = &[
     (
