@@ -65,6 +65,11 @@ impl MemoryBudget {
         self.0 / 64
     }
 
+    /// Threads that write large batches. The staging buffers of eight are in the fixed part.
+    pub fn sync_threads(self) -> usize {
+        (self.0 / (32 << 20)).clamp(8, 16) as usize
+    }
+
     /// Large Produce requests that are being received or wait for room.
     pub fn intake_bytes(self) -> u64 {
         self.variable_bytes() / 8

@@ -212,7 +212,9 @@ impl Bound {
         let Setup { data, config, options, memory, waker, roster, .. } = &mut self.setup;
         let waker = waker.clone();
         let read_threads = crate::cores::readers(config);
-        let disk_options = sordini_disk::Options { read_threads, ..Default::default() };
+        let sync_threads = memory.sync_threads();
+        let disk_options =
+            sordini_disk::Options { read_threads, sync_threads, ..Default::default() };
         let disk = RealDisk::open(data, disk_options, Arc::new(move || waker.ring()))?;
         if let Some(roster) = roster {
             // A full disk must not prevent the start; the next start then repeats the discovery.

@@ -81,6 +81,9 @@ const SLOW_SYNC: Duration = Duration::from_millis(2);
 pub struct Options {
     /// Threads that read. At least 1.
     pub read_threads: usize,
+    /// Threads that write large batches and sync segments, each with a buffer of up to 1 MiB. At
+    /// least 1. Appends that sync together share one commit of the file system's journal.
+    pub sync_threads: usize,
     /// Files held open at once, journal files aside; by default almost a quarter of the process's
     /// limit, between 56 and 4064.
     pub files_open_max: Option<usize>,
@@ -94,7 +97,13 @@ pub struct Options {
 impl Default for Options {
     fn default() -> Options {
         let inline_bytes_max = os::INLINE_BYTES_MAX;
-        Options { read_threads: 2, files_open_max: None, inline_bytes_max, direct: true }
+        Options {
+            read_threads: 2,
+            sync_threads: SYNC_THREADS,
+            files_open_max: None,
+            inline_bytes_max,
+            direct: true,
+        }
     }
 }
 
@@ -196,7 +205,7 @@ impl RealDisk {
             upgrade,
             _lock: lock,
         };
-        let spawned = disk.spawn_all(options.read_threads.max(1));
+        let spawned = disk.spawn_all(options.sync_threads.max(1), options.read_threads.max(1));
         spawned.map_err(|e| OpenError::threads(dir, &e))?;
         Ok(disk)
     }
@@ -250,12 +259,12 @@ impl RealDisk {
         self.shared.lacks_inodes()
     }
 
-    fn spawn_all(&mut self, read_threads: usize) -> std::io::Result<()> {
+    fn spawn_all(&mut self, sync_threads: usize, read_threads: usize) -> std::io::Result<()> {
         self.spawn("disk-journal", Shared::journal_thread)?;
         self.spawn("disk-store", Shared::store_thread)?;
         self.spawn("disk-background", Shared::background_thread)?;
         self.spawn("disk-remove", Shared::remove_thread)?;
-        (0..SYNC_THREADS).try_for_each(|_| self.spawn("disk-sync", Shared::sync_thread))?;
+        (0..sync_threads).try_for_each(|_| self.spawn("disk-sync", Shared::sync_thread))?;
         (0..read_threads).try_for_each(|_| self.spawn("disk-read", Shared::read_thread))
     }
 

@@ -72,8 +72,11 @@ impl Shared {
     }
 
     fn start_sync(&self, job: SyncJob) {
-        let is_wide = job.is_urgent() || self.slow_sync.load(Ordering::Relaxed);
-        let awake = if is_wide { SYNC_THREADS } else { FAST_SYNC_THREADS };
+        let awake = match self.slow_sync.load(Ordering::Relaxed) {
+            _ if job.is_urgent() => usize::MAX,
+            true => SYNC_THREADS,
+            false => FAST_SYNC_THREADS,
+        };
         assert!(self.syncs.push(job, awake).is_ok(), "only this thread closes it");
     }
 }
