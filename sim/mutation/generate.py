@@ -1,10 +1,11 @@
 """Rewrites Rust source so that it contains many small mutants, each behind a run-time switch.
 
-Every rewrite keeps the type of its expression, so the result compiles without type analysis.
+Every rewrite keeps the type of its expression, so nearly all compile without type analysis. It
+also keeps the line numbers, for the compiler's errors and the line coverage.
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from dataclasses import dataclass
 
 import tree_sitter_rust
@@ -60,10 +61,12 @@ def is_effect(statement: Node) -> bool:
 
 
 class Rewriter:
-    """Rewrites one file, and appends its mutants to a list."""
+    """Rewrites one file, and appends its mutants to a list. With `chosen`, it plants only those."""
 
-    def __init__(self, path: str, source: bytes, mutants: list[Mutant]) -> None:
-        self.path, self.source, self.mutants = path, source, mutants
+    def __init__(
+        self, path: str, source: bytes, mutants: list[Mutant], chosen: Container[int] | None = None
+    ) -> None:
+        self.path, self.source, self.mutants, self.chosen = path, source, mutants, chosen
         self.root = PARSER.parse(source).root_node
         self.mutable = {node.id for node in walk(self.root)}
         # If the statement that consumes such an iterator were conditional, its borrow would last.
@@ -72,17 +75,20 @@ class Rewriter:
     def rewrite(self) -> str:
         return self.source[: self.root.start_byte].decode() + self.render(self.root)
 
-    def add(self, node: Node, change: str) -> int:
+    def add(self, node: Node, change: str) -> int | None:
+        """Lists a mutant, and returns its number if it is to be planted."""
         code = " ".join(text(node).decode().split())[:100]
         self.mutants.append(Mutant(self.path, node.start_point[0] + 1, change.format(code)))
-        return len(self.mutants) - 1
+        number = len(self.mutants) - 1
+        return number if self.chosen is None or number in self.chosen else None
 
     def drains_in(self, node: Node) -> bool:
         return any(n.type == "identifier" and text(n) in self.drains for n in walk(node))
 
     def force(self, node: Node, wrong: str) -> str:
         number = self.add(node, f"`{{}}` is {wrong}")
-        return f"{SWITCH}::force({number}, {self.render(node)}, {wrong})"
+        code = self.render(node)
+        return code if number is None else f"{SWITCH}::force({number}, {code}, {wrong})"
 
     def children(self, node: Node, replaced: dict[int, str]) -> str:
         pieces, at = [], node.start_byte
@@ -99,7 +105,8 @@ class Rewriter:
             return self.binary(node)
         if node.type == "expression_statement" and is_effect(node) and not self.drains_in(node):
             number = self.add(node, "`{}` is left out")
-            return f"if !{SWITCH}::hit({number}) {{ {self.children(node, {})} }}"
+            code = self.children(node, {})
+            return code if number is None else f"if !{SWITCH}::hit({number}) {{ {code} }}"
         condition = node.child_by_field_name("condition") if node.type == "if_expression" else None
         if condition is None or condition.type in ("let_condition", "let_chain"):
             return self.children(node, {})
@@ -107,19 +114,31 @@ class Rewriter:
 
     def binary(self, node: Node) -> str:
         left, right = node.child_by_field_name("left"), node.child_by_field_name("right")
-        operator = text(node.child_by_field_name("operator")).decode()
-        assert left is not None and right is not None
+        sign = node.child_by_field_name("operator")
+        assert left is not None and right is not None and sign is not None
+        operator = text(sign).decode()
         if operator in COMPARISONS:
             wrong = operator[0] if len(operator) == 2 else f"{operator}="
             number, or_equal = self.add(node, f"`{{}}` uses {wrong}"), len(operator) == 2
-            operands = f"&({self.render(left)}), &({self.render(right)})"
-            function = f"{SWITCH}::{COMPARISONS[operator]}"
-            return f"{function}({number}, {operands}, {str(or_equal).lower()})"
-        if operator in ("&&", "||"):
+            if number is not None:
+                operands = self.children(node, {sign.id: "), &("})
+                function = f"{SWITCH}::{COMPARISONS[operator]}"
+                return f"{function}({number}, &({operands}), {str(or_equal).lower()})"
+        elif operator in ("&&", "||"):
             neutral = "true" if operator == "&&" else "false"
-            return f"{self.force(left, neutral)} {operator} {self.force(right, neutral)}"
-        if operator in ("+", "-") and text(right) == b"1":
+            return self.children(node, {n.id: self.force(n, neutral) for n in (left, right)})
+        elif operator in ("+", "-") and text(right) == b"1":
             number = self.add(node, f"`{{}}` lacks the {operator} 1")
-            step = f"(if {SWITCH}::hit({number}) {{ 0 }} else {{ 1 }})"
-            return f"{self.render(left)} {operator} {step}"
+            if number is not None:
+                step = f"(if {SWITCH}::hit({number}) {{ 0 }} else {{ 1 }})"
+                return self.children(node, {right.id: step})
         return self.children(node, {})
+
+
+def function_at(source: bytes, line: int) -> range:
+    """The lines of the outermost function that has this line; none if there is no such function."""
+    for node in walk(PARSER.parse(source).root_node):
+        lines = range(node.start_point[0] + 1, node.end_point[0] + 2)
+        if node.type == "function_item" and line in lines:
+            return lines
+    return range(0)

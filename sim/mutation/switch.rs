@@ -1,28 +1,25 @@
-//! The run-time switch of generated mutants. `measure.py` adds it to a copy of `core/mutant`.
+//! The run-time switch of generated mutants. `instrument.py` adds it to a copy of `core/mutant`.
 //!
-//! `SORDINI_GENERATED` is the number of the active mutant. With `SORDINI_REACHED`, each mutant that
-//! would have changed a value or skipped a statement is appended to that file, once.
+//! `SORDINI_GENERATED` has the numbers of the active mutants. With `SORDINI_REACHED`, each mutant
+//! that would have changed a value or skipped a statement is appended to that file, once.
 
 use std::io::Write;
-use std::sync::LazyLock;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::OnceLock;
 
-static ACTIVE: LazyLock<Option<usize>> =
-    LazyLock::new(|| std::env::var("SORDINI_GENERATED").ok()?.parse().ok());
-static REACHED: [AtomicBool; 1 << 15] = [const { AtomicBool::new(false) }; 1 << 15];
+static IS_ACTIVE: [OnceLock<bool>; 1 << 16] = [const { OnceLock::new() }; 1 << 16];
 
 /// Whether mutant `number` is active. The caller would behave differently if it were.
 #[inline(never)]
 pub fn hit(number: usize) -> bool {
-    if !REACHED[number].load(Ordering::Relaxed) {
-        REACHED[number].store(true, Ordering::Relaxed);
+    *IS_ACTIVE[number].get_or_init(|| {
         if let Some(path) = std::env::var_os("SORDINI_REACHED") {
             let file = std::fs::File::options().create(true).append(true).open(path);
             let line = format!("{number}\n");
             file.and_then(|mut file| file.write_all(line.as_bytes())).expect("SORDINI_REACHED");
         }
-    }
-    *ACTIVE == Some(number)
+        let active = std::env::var("SORDINI_GENERATED").unwrap_or_default();
+        active.split(',').any(|one| one.parse() == Ok(number))
+    })
 }
 
 /// `value`, or `wrong` if the mutant is active.

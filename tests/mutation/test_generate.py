@@ -1,6 +1,7 @@
+import re
 import unittest
 
-from generate import Rewriter
+from generate import Rewriter, function_at
 
 
 def rewrite(source: str) -> tuple[str, list[str]]:
@@ -22,7 +23,16 @@ class Generate(unittest.TestCase):
                 "`n + 1` lacks the + 1",
             ],
         )
-        self.assertIn("less(2, &(a), &(b), false)", source)
+        self.assertIn("less(2, &(a ), &( b), false)", source)
+
+    def test_a_sample_keeps_the_numbers_and_the_lines(self) -> None:
+        source = "fn f() {\n if a\n < b\n && c { self.end = n\n + 1; }\n}\nfn g() {}"
+        for number in range(6):
+            mutants = []
+            planted = Rewriter("a.rs", source.encode(), mutants, {number}).rewrite()
+            self.assertEqual([mutant.change for mutant in mutants], rewrite(source)[1])
+            self.assertEqual(re.findall(r"generated::\w+\((\d)", planted), [str(number)])
+            self.assertEqual(function_at(planted.encode(), 3), range(1, 7))
 
     def test_constants_tests_and_initializations_stay(self) -> None:
         source = """// é
