@@ -52,8 +52,8 @@ impl Session {
         self.retry(|cluster| Ok(cluster.nodes()?.keys().copied().collect()))
     }
 
-    /// Whether the cluster says that this login lacks an operation on it. Some do not tell.
-    pub fn lacks(&mut self, operation: Operation) -> bool {
+    /// Whether this login has an operation on the cluster. Fails if the cluster does not tell.
+    pub fn is_granted(&mut self, operation: Operation) -> Result<bool> {
         let include_cluster_authorized_operations = true;
         let new =
             DescribeClusterRequest { include_cluster_authorized_operations, ..Default::default() };
@@ -64,7 +64,9 @@ impl Session {
             Ok(_) => Ok(cluster.call(&new)?.cluster_authorized_operations),
             Err(_) => Ok(cluster.call(&old)?.cluster_authorized_operations),
         });
-        bits.is_ok_and(|bits| bits != i32::MIN && bits & (1 << operation as i32) == 0)
+        let bits = bits.context("cannot read the login's rights on the source's cluster")?;
+        ensure!(bits != i32::MIN, "the source does not tell the login's rights on its cluster");
+        Ok(bits & (1 << operation as i32) != 0)
     }
 
     /// Why a list of groups may omit some without an error. A Sordini says what its lists cover.

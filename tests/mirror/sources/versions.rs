@@ -41,7 +41,14 @@ fn moves_in_and_back(versions: Versions, lacking: &[&str], fence: &str) {
     has(&new.ok("mirror stop old --yes"), &[fence]);
     assert_eq!((new.records("orders").len(), new.records("orders")), (15, old.records("orders")));
     assert_eq!((new.offset_of("a"), new.offset_of("b")), (3, 4));
-    new.ok("mirror verify old --full");
+    // Metadata has the rights on the cluster from version 8 on.
+    if proxy::newest(versions, ApiKey::METADATA) < 8 {
+        let unknown = "does not tell the login's rights";
+        has(&text(&checked.stdout), &[unknown]);
+        has(&new.lacking("mirror verify old --full"), &[unknown, "1 part could not"]);
+    } else {
+        new.ok("mirror verify old --full");
+    }
     new.put("orders", 15..20);
     new.ok("consume orders --group a --count 2");
     new.ok("mirror reverse old --yes");

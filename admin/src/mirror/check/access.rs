@@ -78,7 +78,7 @@ impl Check {
     pub fn users(&mut self) -> Result<()> {
         let is_offered =
             self.there.cluster.version::<DescribeUserScramCredentialsRequest>().is_ok();
-        if self.without.acls || !is_offered || self.there.lacks(Operation::Describe) {
+        if self.without.acls || !is_offered || self.is_denied(Operation::Describe) {
             return Ok(());
         }
         let ours = self.here.retry(scram_users)?;
@@ -125,7 +125,7 @@ impl Check {
 
     /// Reports if the login lacks an operation on the source's cluster.
     fn require(&mut self, operation: Operation, name: &str, purpose: &str) -> bool {
-        let lacks = self.there.lacks(operation);
+        let lacks = self.is_denied(operation);
         if lacks {
             let why = format!("the login needs {name} on the source's cluster, to {purpose}");
             self.findings.add(Level::Problem, "rights", &why);

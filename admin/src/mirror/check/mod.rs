@@ -138,6 +138,11 @@ impl Check {
         self.topics.entry(topic.into()).or_default().is_refused = true;
     }
 
+    /// Whether the source denies an operation on its cluster. Its silence is a finding.
+    fn is_denied(&mut self, operation: Operation) -> bool {
+        self.findings.or_unknown("rights", self.there.is_granted(operation)) == Some(false)
+    }
+
     /// Each broker is asked, since they differ during an upgrade.
     fn versions(&mut self) -> Result<()> {
         if self.level < FeatureLevel::MIRRORING {
@@ -170,7 +175,7 @@ impl Check {
         if self.without.offsets {
             return Ok(());
         }
-        if self.there.lacks(Operation::Describe) {
+        if self.is_denied(Operation::Describe) {
             let why = "the login needs Describe on the source's cluster, or groups may be hidden";
             self.findings.add(Level::Problem, "rights", why);
         }

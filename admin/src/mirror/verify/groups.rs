@@ -26,7 +26,8 @@ pub fn begin(pair: &mut Pair, topics: &[TopicStatus], findings: &mut Findings) -
     let listed = there.retry(|cluster| list_available(cluster, wait));
     let Some(listed) = findings.or_unknown("groups", listed) else { return Groups::default() };
     listed.missing.iter().for_each(|why| findings.add(Level::Unknown, "groups", why));
-    if there.lacks(sordini_core::acl::Operation::Describe) {
+    let may_describe = there.is_granted(sordini_core::acl::Operation::Describe);
+    if findings.or_unknown("groups", may_describe.context("some may be hidden")) == Some(false) {
         let why = "without Describe on its cluster, the source may hide some";
         findings.add(Level::Unknown, "groups", why);
     }
