@@ -4,7 +4,7 @@ use super::{broker, has, pair};
 use crate::certificates::AUTHORIZER;
 use crate::metrics::{HTTP, page};
 use crate::process::until;
-use crate::shell::scratch;
+use crate::shell::{Shell, scratch};
 use serde_json::json;
 
 #[test]
@@ -18,6 +18,18 @@ fn a_topic_that_is_not_copied_fails_the_commands_that_concern_it() {
     new.ok("mirror start old orders --wait");
     until("the metric", || page(&new.broker).contains("missing_topics{mirror=\"old\"} 1"));
     has(&new.lacking("mirror stop old --yes"), &[why, "stopped 1 topic (orders)"]);
+
+    // Only the controller's memory has the missing topics.
+    let restart = |shell: Shell| {
+        shell.broker.stop();
+        broker(dir.path(), "new", &[])
+    };
+    let new = restart(new);
+    has(&new.lacking("mirror stop old"), &["done already", why]);
+    new.ok("mirror stop old orders");
+    new.ok("mirror update old --end-watch orders");
+    old.broker.stop();
+    has(&restart(new).lacking("mirror stop old --timeout 5"), &["cannot tell whether"]);
 }
 
 #[test]

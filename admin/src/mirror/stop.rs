@@ -6,7 +6,7 @@ use super::describe::{left_fences, list, missing_topics, not_copied};
 use super::manage::Selection;
 use super::session::{Notice, Patterns, Session, named, seconds, topics};
 use crate::confirm::Confirm;
-use crate::output::{Progress, complete, count, json_text, print, remark, table, visible};
+use crate::output::{Progress, complete, count, json_text, print, remark, story, table, visible};
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use serde_json::{Value, json};
@@ -91,10 +91,38 @@ pub fn run(args: &StopArgs) -> Result<()> {
         members.extend(matched.iter().map(|topic| topic.topic.clone()));
         remark(args.json, "the cut-over is done already\n")?;
     }
-    let missing = missing_topics(&planned_at, &selector);
     let is_ignored = |group: &str| !args.ignore_group.is_empty() && ignored.matches(group);
     let late = report(&mut session, args, &planned_at, &members, &plan, is_ignored)?;
+    // After a forced cut-over, the source is presumed lost.
+    let is_forced = args.force || !matched.is_empty() && matched.iter().all(|t| t.is_forced);
+    let surveyed = if is_forced { Ok(planned_at) } else { surveyed(&mut session, planned_at) };
+    let missing = match surveyed {
+        Ok(status) => missing_topics(&status, &selector),
+        Err(error) => vec![format!("cannot tell whether all topics are copied: {}", story(&error))],
+    };
     complete(missing.into_iter().chain(late).collect())
+}
+
+/// A status that knows the source's topics. A new controller does not survey a finished mirror.
+fn surveyed(session: &mut Session, status: MirrorStatus) -> Result<MirrorStatus> {
+    if status.survey_age_ms.is_some() {
+        return Ok(status);
+    }
+    // An update without changes only asks for a survey.
+    let (name, mut notice) = (status.name, Notice::new());
+    session.run(&MirrorCommand::Update {
+        name: name.clone(),
+        source: None,
+        throttle_bytes: None,
+    })?;
+    let status = session.until(&name, session.timeout.min(AFTERMATH), |status| {
+        notice.show(&status.problem);
+        status.survey_age_ms.is_some()
+    })?;
+    let why =
+        if status.problem.is_empty() { "it has not responded" } else { status.problem.as_str() };
+    ensure!(status.survey_age_ms.is_some(), "the source cannot be read: {why}");
+    Ok(status)
 }
 
 const NOTHING: &str = "nothing was changed\n";

@@ -46,9 +46,9 @@ pub(super) fn wanted(
     notes: &mut Vec<Note>,
 ) -> Result<Vec<Wanted>, String> {
     let mirror = &source.mirror;
-    // After the last cut-over, the source's new topics are of no concern.
+    // After the last cut-over, only commands ask for a survey. They must learn what is missing.
     let has_copies = || metadata.mirrored(&source.name).any(|(_, entry)| entry.phase.is_copy());
-    let is_open = !mirror.patterns.is_empty() && (!mirror.is_paused || has_copies());
+    let (is_open, has_ended) = (!mirror.patterns.is_empty(), mirror.is_paused && !has_copies());
     let (mut selector, mut wanted) = (Selector::new(&mirror.patterns)?, Vec::new());
     for (name, found) in &view.topics {
         let (id, partitions) = (found.id, found.leaders.len());
@@ -72,6 +72,8 @@ pub(super) fn wanted(
             }
             None if metadata.topic(name).is_some() => {
                 let why = match metadata.mirror_topic(name) {
+                    // It has gone back to the source.
+                    Some((_, entry)) if entry.phase == Phase::Fenced && has_ended => continue,
                     Some((_, entry)) if entry.phase == Phase::Fenced => {
                         "it is fenced here: `sordini mirror reverse` there makes it a copy"
                     }
