@@ -14,6 +14,7 @@ use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::Tally;
 use crate::ledger::causes::Tolerated;
 use crate::marks::{MARKS, Marks};
+use crate::mirroring::{Shared, Tasks};
 use crate::scenario::{Scenario, show};
 use crate::story::name_partitions;
 use crate::world::aims::Aims;
@@ -103,10 +104,12 @@ pub fn run(scenario: &Arc<Scenario>, seed: u64, watch: Watch) -> Outcome {
 
 /// The phases.
 fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
-    if world.scenario.mirror.is_some() {
-        return crate::mirroring::live(world, watch.until);
-    }
-    world.watch_advances(true);
+    world.on_each_cluster(|cluster| {
+        cluster.watch_advances(true);
+        Ok(())
+    })?;
+    let shared = Shared::default();
+    let mut migration = Tasks::of_migration(&shared, world)?;
     let span = world.scenario.span;
     let until = watch.until.unwrap_or(Nanos::MAX);
     let mut report_at = Some(world.damage_report_at());
@@ -114,21 +117,37 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
         if report_at.take_if(|at| *at <= world.now).is_some() {
             world.check_damage_report()?;
         }
-        world.step()?;
+        migration.step(world)?;
     }
     if until < span {
         return Ok(());
     }
     world.now = world.now.max(span);
-    world.await_balance()?;
-    world.check_availability()?;
-    world.check_incidents()?;
-    world.check_calm_progress()?;
+    world.on_each_cluster(check_under_faults)?;
     let mut fork = world.fork_for_tool();
     // A tool kills, fences and damages its cluster behind the back of the faults.
     fork.iter_mut().for_each(|fork| fork.watch_advances(false));
     world.heal();
-    world.remedy_store()?;
+    world.on_each_cluster(World::remedy_store)?;
+    migration.finish(world)?;
+    world.on_each_cluster(converge)?;
+    world.check_standby()?;
+    world.end_mirroring(|second| audit(second, None))?;
+    audit(world, fork)?;
+    is_meaningful(world)
+}
+
+fn check_under_faults(world: &mut World) -> Result<(), Failure> {
+    if world.has_unscheduled_faults() {
+        return Ok(());
+    }
+    world.await_balance()?;
+    world.check_availability()?;
+    world.check_incidents()?;
+    world.check_calm_progress()
+}
+
+fn converge(world: &mut World) -> Result<(), Failure> {
     let within = world.scenario.checks.converged_within;
     if world.scenario.is_drawn && world.scenario.cluster && world.ledger.tally.acked == 0 {
         world.await_first_acknowledgement(within)?;
@@ -140,11 +159,14 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
         converged => converged?,
     }
     world.enforce_bounds();
+    Ok(())
+}
+
+fn audit(world: &mut World, tool_fork: Option<World>) -> Result<(), Failure> {
     world.audit_degraded_idle()?;
     world.audit()?;
-    world.check_tool(fork)?;
-    world.audit_costs()?;
-    is_meaningful(world)
+    world.check_tool(tool_fork)?;
+    world.audit_costs()
 }
 
 fn is_meaningful(world: &World) -> Result<(), Failure> {

@@ -171,6 +171,10 @@ impl Load for Consume {
         ctx.ledger.tally.unknown += u64::from(self.waiting.take().is_some());
     }
 
+    fn change_cluster(&mut self) -> bool {
+        true
+    }
+
     fn is_finished(&self) -> bool {
         self.next.is_none()
     }

@@ -112,6 +112,10 @@ pub trait Load: fmt::Debug + Send + Sync {
     }
     /// Whether nothing that was sampled is still without an answer.
     fn is_finished(&self) -> bool;
+    /// It goes on at a mirror's copy, with the state that it has. False if it cannot.
+    fn change_cluster(&mut self) -> bool {
+        false
+    }
     /// Whether it expects that no other workload sets topic configs.
     fn owns_configs(&self) -> bool {
         false

@@ -422,6 +422,12 @@ impl Load for Produce {
         self.keeps_connections
     }
 
+    /// It keeps its ID and its sequences, of which a copy knows nothing.
+    fn change_cluster(&mut self) -> bool {
+        self.known = [false; PARTITIONS_MAX];
+        true
+    }
+
     fn is_finished(&self) -> bool {
         self.batches.is_empty() && self.held.is_empty()
     }

@@ -84,6 +84,8 @@ impl Tiering {
     fn choose(&self, ctx: &mut ClientContext<'_>, response: MetadataResponse) -> Option<Step> {
         let topics = response.topics.into_iter().filter(|t| !t.is_internal && t.error_code == 0);
         let mut topics: Vec<_> = topics.filter_map(|t| Some((t.name?, t.topic_id.0))).collect();
+        // A migration tiers its topics itself.
+        topics.retain(|(name, _)| !name.starts_with(crate::mirroring::PREFIX));
         let mode = match self.toggles && ctx.chance.odds(1, 25) {
             true => *ctx.chance.pick(&[Mode::Paused, Mode::Off]),
             false => Mode::On,

@@ -32,7 +32,9 @@ pub(super) fn of_topic(name: &Str) -> Option<DescribeAclsResource> {
 
 /// On a target that is open by default, each node has a private copy only with exactly that ACL.
 pub(super) fn check(target: &World) -> Result<(), Failure> {
-    if !target.scenario.broker.authorizer.as_ref().is_some_and(|one| one.allows_without_acl) {
+    let is_open = target.scenario.broker.authorizer.as_ref().is_some_and(|a| a.allows_without_acl);
+    // Beside ordinary workloads, the mirror copies no ACLs.
+    if !is_open || !target.scenario.loads.is_empty() {
         return Ok(());
     }
     for metadata in target.nodes.iter().map(|node| node.shard.node().metadata()) {

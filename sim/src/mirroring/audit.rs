@@ -2,7 +2,7 @@
 
 use super::Side;
 use super::client::Client;
-use super::history::{History, PLACES, Place, TRIMMED};
+use super::history::{CONSUMED, History, LATE, LEDGERS, PLACES, Place, TRIMMED};
 use crate::failure::Failure;
 use crate::scenario::Ending;
 use bytes::Bytes;
@@ -55,6 +55,11 @@ impl Log {
         }
     }
 
+    /// The timestamps of the committed records, which identify them.
+    fn visible(&self) -> BTreeSet<i64> {
+        self.entries.values().filter(|one| one.is_visible).map(|one| one.timestamp).collect()
+    }
+
     /// The last value of each key.
     fn table(&self, end: i64) -> BTreeMap<Bytes, Bytes> {
         let last: BTreeMap<_, _> = self
@@ -67,7 +72,7 @@ impl Log {
     }
 }
 
-async fn read(client: &mut Client<'_, '_>, side: Side, place: Place) -> Result<Log, ErrorCode> {
+async fn read(client: &mut Client<'_>, side: Side, place: Place) -> Result<Log, ErrorCode> {
     let start = client.bound(side, place, false).await?;
     let (mut log, mut next) = (Log { start, ..Log::default() }, start);
     loop {
@@ -91,7 +96,7 @@ async fn read(client: &mut Client<'_, '_>, side: Side, place: Place) -> Result<L
     }
 }
 
-pub(super) async fn compare(client: &mut Client<'_, '_>, ending: Ending) -> Result<(), Failure> {
+pub(super) async fn compare(client: &mut Client<'_>, ending: Ending) -> Result<(), Failure> {
     // The source is the cluster that was cut off last.
     let source = if ending == Ending::Reverse { Side::New } else { Side::Old };
     for place in PLACES {
@@ -129,6 +134,62 @@ pub(super) async fn compare(client: &mut Client<'_, '_>, ending: Ending) -> Resu
             () => continue,
         };
         return Err(about("mirror_live")(what));
+    }
+    Ok(())
+}
+
+/// Reads a partition in which no transaction is open.
+async fn read_decided(client: &mut Client<'_>, side: Side, place: Place) -> Log {
+    loop {
+        match read(client, side, place).await {
+            Ok(log) if log.stable >= log.end => return log,
+            other => client.pair().awaited = format!("a read of {place:?}: {:?}", other.err()),
+        }
+        client.sleep(100).await;
+    }
+}
+
+/// After `mirror reverse`, the old cluster has the records of the new one.
+pub(super) async fn compare_reversed(
+    client: &mut Client<'_>,
+    places: &[Place],
+) -> Result<(), Failure> {
+    for place in places {
+        let source = read_decided(client, Side::New, *place).await;
+        let copy = read_decided(client, Side::Old, *place).await;
+        let cleans_markers = client.pair().history.cleans_markers;
+        are_equal(&History { cleans_markers, ..History::default() }, *place, &source, &copy)
+            .map_err(|what| Failure::new("mirror_equal", format!("{place:?} reversed: {what}")))?;
+    }
+    Ok(())
+}
+
+/// Partitions without compaction or deletions, and where `mirror reverse` saves their records.
+const SAVED: [(Place, &str); 3] =
+    [(CONSUMED, "m-plain.diverged"), (LEDGERS[0], "m-debits.diverged"), (LATE, "m-late.diverged")];
+
+/// By row of [`SAVED`], the committed records that the new cluster lacks.
+pub(super) async fn only_in_old_cluster(client: &mut Client<'_>) -> Vec<BTreeSet<i64>> {
+    let mut all = Vec::new();
+    for (place, _) in SAVED {
+        let mut old = read_decided(client, Side::Old, place).await.visible();
+        let new = read_decided(client, Side::New, place).await.visible();
+        old.retain(|record| !new.contains(record));
+        all.push(old);
+    }
+    all
+}
+
+pub(super) async fn find_saved(
+    client: &mut Client<'_>,
+    unique: &[BTreeSet<i64>],
+) -> Result<(), Failure> {
+    for ((place, topic), records) in SAVED.into_iter().zip(unique).filter(|(_, r)| !r.is_empty()) {
+        let saved = read_decided(client, Side::Old, (topic, place.1)).await.visible();
+        if let Some(lost) = records.iter().find(|record| !saved.contains(*record)) {
+            let what = format!("`mirror reverse` has lost the record of {lost} ms in {place:?}");
+            return Err(Failure::new("acked_durability", what));
+        }
     }
     Ok(())
 }

@@ -22,8 +22,8 @@ use sordini_wire::message::header::RequestHeader;
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// The credentials that both clusters accept from a mirror.
-pub(super) const PASSWORD: &[u8] = b"{\"sasl.jaas.config\":\"secret\"}";
+/// What `mirror create` stores. The mirror of `reverse` has none.
+pub(super) const CREDENTIALS: &[u8] = b"{\"security.protocol\":\"PLAINTEXT\"}";
 
 /// A failure of the link between the clusters.
 #[derive(Clone, Debug)]
@@ -53,8 +53,10 @@ impl Outage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Caller {
     Client(u32),
-    /// With its lane.
-    Mirror(Side, Process, u8),
+    /// The command that a client runs, with the mirror's rights.
+    Command(u32),
+    /// With its lane, and whether it is the standby, which has connections of its own.
+    Mirror(Side, Process, (u8, bool)),
 }
 
 /// A caller, and the node that it calls.
@@ -69,7 +71,7 @@ pub(super) struct Request {
     pub timeout_ms: u64,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Call {
     route: Route,
     /// That of a mirror's operation.
@@ -80,7 +82,7 @@ struct Call {
     is_over: bool,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Connection {
     /// The link in a world, or the life of the scripted Kafka.
     link: Option<ConnId>,
@@ -91,7 +93,7 @@ struct Connection {
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Calls {
     pub outages: Vec<Outage>,
     /// Whether nobody reaches the source any more.
@@ -132,7 +134,7 @@ fn frame(request: &Request) -> BytesMut {
     frame
 }
 
-impl Pair<'_> {
+impl Pair {
     pub(super) fn call(&mut self, route: Route, id: u64, request: Request) {
         self.calls.next += 1;
         let (number, call) = (
@@ -194,12 +196,13 @@ impl Pair<'_> {
         let Some(call) = self.calls.all.get(&number) else { return };
         let (route, life) = (call.route, ConnId(self.kafka.life));
         let (response, wait) = match route.0 {
-            Caller::Mirror(..) => {
-                let (response, wait) = self.kafka.serve_mirror(self.now, route.2, &call.request);
-                (response.map(|body| self.troubles.apply(&self.kafka, &call.request, body)), wait)
-            }
-            Caller::Client(_) => self.kafka.serve(self.now, route.2, &call.request),
+            Caller::Mirror(..) => self.kafka.serve_mirror(self.now, route.2, &call.request),
+            _ => self.kafka.serve(self.now, route.2, &call.request),
         };
+        let response = response.map(|body| match route.0 {
+            Caller::Client(_) => body,
+            _ => self.troubles.apply(&self.kafka, &call.request, body),
+        });
         let connection = self.calls.connections.get_mut(&route).expect("it has had a call");
         if !call.is_over && connection.link.replace(life) != Some(life) {
             connection.has_responded = false;
@@ -244,7 +247,7 @@ impl Pair<'_> {
             self.world(side).into_iter().for_each(|world| world.close_guest(link));
         }
         match caller {
-            Caller::Client(id) => _ = self.ready.insert(id, result.ok()),
+            Caller::Client(id) | Caller::Command(id) => _ = self.ready.insert(id, result.ok()),
             Caller::Mirror(own, process, _) => {
                 let result = match result {
                     Ok(body) => SourceResult::Response { body, is_first },
@@ -322,7 +325,7 @@ impl Pair<'_> {
             }
             SourceRequest::Call(call) => {
                 assert!(
-                    call.credentials.is_some_and(|given| given.0 == PASSWORD),
+                    call.credentials.map_or(side == Side::Old, |given| given.0 == CREDENTIALS),
                     "a mirror has other credentials"
                 );
                 let port = call
@@ -343,8 +346,9 @@ impl Pair<'_> {
                     timeout_ms: call.timeout_ms,
                 };
                 self.history.mirror_requests += 1;
+                let lane = (call.lane, call.mirror == super::standby::NAME);
                 return self.call(
-                    (Caller::Mirror(side, process, call.lane), side.other(), node.into()),
+                    (Caller::Mirror(side, process, lane), side.other(), node.into()),
                     op.id,
                     request,
                 );

@@ -3,7 +3,8 @@
 
 use super::calls::{Caller, Request};
 use super::history::Place;
-use super::{Due, Pair, Side};
+use super::{Due, Pair, Shared, Side};
+use crate::heap::{MS, Nanos};
 use bytes::Bytes;
 use sordini_btree::BTreeMap;
 use sordini_core::base::commands::{CommandRequest, CommandResult};
@@ -14,7 +15,7 @@ use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordi
 use sordini_wire::message::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use sordini_wire::message::{Message, list_offsets, offset_commit, offset_fetch, produce};
 use sordini_wire::primitive::{Reader, Str};
-use std::cell::{RefCell, RefMut};
+use std::cell::RefMut;
 use std::task::Poll;
 
 /// It exceeds the time for which OffsetFetch is held.
@@ -40,24 +41,30 @@ pub(super) struct Fetched {
 }
 
 /// See the module.
-pub(super) struct Client<'p, 'w> {
-    pair: &'p RefCell<Pair<'w>>,
+pub(super) struct Client<'p> {
+    shared: &'p Shared,
     id: u32,
     nodes: BTreeMap<(Side, Server), u32>,
 }
 
-impl<'p, 'w> Client<'p, 'w> {
-    pub fn new(pair: &'p RefCell<Pair<'w>>, id: u32) -> Client<'p, 'w> {
-        Client { pair, id, nodes: BTreeMap::new() }
+impl<'p> Client<'p> {
+    pub fn new(shared: &'p Shared, pair: &mut Pair) -> Client<'p> {
+        pair.clients += 1;
+        Client { shared, id: pair.clients, nodes: BTreeMap::new() }
+    }
+
+    /// A client waits for one thing at a time, so concurrent work needs another.
+    pub fn another(&self) -> Client<'p> {
+        self.with(|pair| Client::new(self.shared, pair))
     }
 
     /// Not to be held across an `await`.
-    pub fn pair(&self) -> RefMut<'p, Pair<'w>> {
-        self.pair.borrow_mut()
+    pub fn pair(&self) -> RefMut<'p, Pair> {
+        RefMut::map(self.shared.borrow_mut(), |pair| pair.as_deref_mut().expect("it is polled"))
     }
 
     /// Runs `act` on both clusters.
-    pub fn with<R>(&self, act: impl FnOnce(&mut Pair<'w>) -> R) -> R {
+    pub fn with<R>(&self, act: impl FnOnce(&mut Pair) -> R) -> R {
         act(&mut self.pair())
     }
 
@@ -76,12 +83,22 @@ impl<'p, 'w> Client<'p, 'w> {
     /// Sleeps for about so long.
     pub async fn sleep(&self, ms: u64) {
         let ms = ms / 2 + self.below(ms + 1);
-        self.with(|pair| pair.heap.push(pair.after_ms(ms), Due::Wake(self.id)));
+        self.sleep_exactly(ms * MS).await;
+    }
+
+    pub async fn sleep_exactly(&self, time: Nanos) {
+        self.with(|pair| pair.heap.push(pair.now + time, Due::Wake(self.id)));
         self.woken().await;
     }
 
-    async fn exchange(&self, side: Side, node: u32, request: Request) -> Option<Bytes> {
-        self.pair().call((Caller::Client(self.id), side, node), 0, request);
+    pub async fn exchange(
+        &self,
+        caller: fn(u32) -> Caller,
+        side: Side,
+        node: u32,
+        request: Request,
+    ) -> Option<Bytes> {
+        self.pair().call((caller(self.id), side, node), 0, request);
         self.woken().await
     }
 
@@ -98,7 +115,7 @@ impl<'p, 'w> Client<'p, 'w> {
             body: request.to_bytes(version),
             timeout_ms: TIMEOUT_MS,
         };
-        let body = self.exchange(side, node, request).await?;
+        let body = self.exchange(Caller::Client, side, node, request).await?;
         Some(R::decode(&mut Reader::new(body), version).expect("a broker's response can be read"))
     }
 
@@ -110,7 +127,7 @@ impl<'p, 'w> Client<'p, 'w> {
             if self.below(2) == 0 { (command.key(), 0) } else { (command.carrier(), 2) };
         let body = sent.encode(key, version).expect("its names are short");
         let request = Request { key: key.0, version, body, timeout_ms: TIMEOUT_MS };
-        let body = self.exchange(side, node, request).await?;
+        let body = self.exchange(Caller::Client, side, node, request).await?;
         let result = command.decode_response(key, version, &mut Reader::new(body));
         let result = result.ok().flatten().expect("a command gets a reply or an error");
         if let Err(error) = &result {

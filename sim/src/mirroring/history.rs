@@ -30,7 +30,7 @@ pub(super) struct Sent {
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct History {
     pub sent: Vec<Sent>,
     /// Whether each has committed; none while that is unknown.

@@ -226,7 +226,7 @@ impl Kafka {
 }
 
 /// A broker loses its controller, for a while or for good. The other one takes over.
-pub(super) fn cut_off(pair: &mut Pair<'_>) {
+pub(super) fn cut_off(pair: &mut Pair) {
     // Mostly the one that mirrors ask first.
     let broker = u32::from(pair.chance.odds(1, 4));
     let until = if pair.chance.odds(1, 4) { pair.after_ms(1500) } else { Nanos::MAX };
@@ -236,7 +236,7 @@ pub(super) fn cut_off(pair: &mut Pair<'_>) {
 
 /// The table loses a key that is written only once, and the cleaner leaves only a header of the
 /// batches that take its offsets. False if the tail has no such key that a mirror may have copied.
-pub(super) fn hide_loss(pair: &mut Pair<'_>) -> bool {
+pub(super) fn hide_loss(pair: &mut Pair) -> bool {
     let now = pair.now;
     let partition = pair.kafka.partition(TABLE.0, TABLE.1).expect("the operator has created it");
     let (cleaned, high_watermark) =
@@ -260,7 +260,7 @@ pub(super) fn hide_loss(pair: &mut Pair<'_>) -> bool {
 }
 
 /// A restart or an election. With `loses`, the new leader lacks the last batches.
-pub(super) fn upset(pair: &mut Pair<'_>, loses: bool) {
+pub(super) fn upset(pair: &mut Pair, loses: bool) {
     let (kafka, place) =
         (&mut pair.kafka, *pair.chance.pick(&[TRIMMED, CONSUMED, CONSUMED, TABLE, TABLE]));
     let (restarts, count) = (pair.chance.odds(1, 2), 1 + pair.chance.index(4));

@@ -1,46 +1,52 @@
-//! A run with two clusters on one clock: a source, and a target that mirrors it.
+//! A world with two clusters on one clock: a source, and a target that mirrors it.
 //!
-//! The target is the run's [`World`]. The source is a second one, or a scripted [`Kafka`]. Clients
-//! follow topics from one to the other, so they live here. They are futures, which this module
-//! polls in a fixed order.
+//! The scenario describes the *first* cluster, which has its workloads and may be on either side.
+//! Its [`World`] owns a [`Pair`] with the *second* cluster or a scripted [`Kafka`], and with the
+//! link. Stepping, healing or forking that world does so to both. A check sees one cluster, so
+//! [`World::on_each_cluster`] lets them take turns as the owner.
 //!
 //! | file | what |
 //! |---|---|
 //! | `acls` | Kafka's ACLs, without which no copy may exist |
 //! | `calls` | connections to either cluster, the link's outages, and the adapter of the mirrors |
 //! | `kafka` | a Kafka with lagging high watermarks and ACLs, lone markers and lost tails |
-//! | `client`, `workload` | the requests of clients; producers and groups |
-//! | `operator` | commands, remedies and cut-overs; checks of what it is told, and of idle groups |
-//! | `history`, `audit` | what clients were told; the comparison of both clusters with that |
+//! | `tasks` | polls the operator and the clients of a migration |
+//! | `client`, `commands` | their requests; the program's real commands |
+//! | `workload` | producers and groups that change clusters during the faults |
+//! | `operator` | remedies and cut-overs; checks of what it is told, and of idle groups |
+//! | `history`, `audit` | what those clients were told; the comparison of both clusters with that |
+//! | `standby` | a mirror of the ordinary workloads' topics, and their move after the faults |
 
 mod acls;
 mod audit;
 mod calls;
 mod client;
+mod commands;
 mod history;
 mod kafka;
 mod operator;
+mod standby;
+mod tasks;
 mod workload;
+
+pub(crate) use tasks::{Shared, Tasks};
 
 use crate::chance::{Chance, Entity, Purpose};
 use crate::failure::Failure;
-use crate::heap::{Heap, MS, Nanos, SECOND};
+use crate::heap::{Heap, MS, Nanos};
 use crate::scenario::{Mirroring, Scenario};
-use crate::world::{Actor, Kind, World};
+use crate::world::{Actor, Kind, Line, World};
 use bytes::Bytes;
 use calls::{Calls, Outage};
-use client::Client;
 use history::History;
 use kafka::{Kafka, Troubles};
 use sordini_btree::BTreeMap;
 use sordini_core::seam::Fact;
-use std::cell::RefCell;
-use std::pin::Pin;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
 
-/// How long everything may take after the faults have ended.
-const PATIENCE: Nanos = 40 * SECOND;
+/// How the names of the migration's topics begin.
+pub(crate) const PREFIX: &str = "m-";
 
 /// One of the two clusters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,7 +66,7 @@ impl Side {
     }
 }
 
-/// Something to come outside the worlds.
+/// Something to come outside the clusters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Due {
     /// A client has slept.
@@ -72,102 +78,189 @@ enum Due {
     Timeout(u64),
 }
 
-/// Both clusters, and all between them.
-struct Pair<'w> {
-    new: &'w mut World,
+/// Both clusters, and all between them. While a world owns it, an empty world has the owner's
+/// place here. [`World::with_pair`] exchanges the two.
+#[derive(Clone, Debug)]
+pub(crate) struct Pair {
+    new: World,
     /// None if the source is `kafka`.
     old: Option<World>,
+    first: Side,
+    owner: Side,
     kafka: Kafka,
     troubles: Troubles,
     story: Mirroring,
     now: Nanos,
+    healed_at: Option<Nanos>,
     heap: Heap<Due>,
     chance: Chance,
     calls: Calls,
     history: History,
-    /// The clients that can go on, each with its response if it has one.
+    /// How many clients the tasks have created.
+    clients: u32,
+    /// Those that can go on, each with its response if it has one.
     ready: BTreeMap<u32, Option<Bytes>>,
     /// What the operator waits for.
     awaited: String,
 }
 
-type Task<'a> = Pin<Box<dyn Future<Output = Result<(), Failure>> + 'a>>;
+impl World {
+    /// The first cluster of a scenario with a mirror.
+    pub(crate) fn with_mirror(seed: u64, scenario: &Scenario, story: &Mirroring) -> World {
+        let mut empty = Scenario { nodes: 0, founders: 0, ..scenario.without_clients() };
+        empty.faults.clear();
+        let mut world = World::of_one_cluster(seed, Arc::new(empty));
+        world.put_pair(Box::new(Pair::new(seed, scenario, story.clone())));
+        world
+    }
 
-/// Runs a scenario with a `[mirror]`, until the operator has audited both clusters.
-pub(crate) fn live(world: &mut World, until: Option<Nanos>) -> Result<(), Failure> {
-    let span = world.scenario.span;
-    let pair = RefCell::new(Pair::new(world));
-    let mut ids = 0..;
-    let mut client = || Client::new(&pair, ids.next().expect("endless"));
-    let mut tasks: Vec<Option<Task<'_>>> = vec![Some(Box::pin(operator::operate(client())))];
-    tasks.extend(workload::tasks(&mut client).into_iter().map(Some));
-    (0..tasks.len() as u32).for_each(|id| pair.borrow_mut().heap.push(0, Due::Wake(id)));
-    while tasks[0].is_some() {
-        let ready: Vec<u32> = {
-            let mut pair = pair.borrow_mut();
-            if until.is_some_and(|until| pair.now > until) {
-                return Ok(());
+    fn take_pair(&mut self) -> Box<Pair> {
+        let (pair, now) = (self.pair.take().expect("the scenario has a mirror"), self.now);
+        let mut pair = self.exchange_with_owner(pair);
+        pair.set_time(now);
+        pair
+    }
+
+    fn put_pair(&mut self, pair: Box<Pair>) {
+        let pair = self.exchange_with_owner(pair);
+        self.pair = Some(pair);
+    }
+
+    /// Without full optimization, `mem::swap` goes word by word and takes a third of a run.
+    fn exchange_with_owner(&mut self, mut pair: Box<Pair>) -> Box<Pair> {
+        match pair.owner {
+            Side::New => pair.new = std::mem::replace(self, pair.new),
+            Side::Old => pair.old = pair.old.take().map(|old| std::mem::replace(self, old)),
+        }
+        pair
+    }
+
+    /// Lends both clusters. A panic leaves this world whole, for the sake of its story.
+    pub(crate) fn with_pair<R>(&mut self, act: impl FnOnce(&mut Pair) -> R) -> R {
+        let mut pair = self.take_pair();
+        let result = catch_unwind(AssertUnwindSafe(|| act(&mut pair)));
+        self.put_pair(pair);
+        result.unwrap_or_else(|panic| resume_unwind(panic))
+    }
+
+    /// Runs a phase on this cluster, and then on the second one, if there is one.
+    pub(crate) fn on_each_cluster(
+        &mut self,
+        phase: impl Fn(&mut World) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        phase(self)?;
+        let has_second = self.pair.as_ref().is_some_and(|pair| pair.old.is_some());
+        if has_second { self.on_second_cluster(phase) } else { Ok(()) }
+    }
+
+    fn on_second_cluster(
+        &mut self,
+        phase: impl FnOnce(&mut World) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        self.with_pair(|pair| pair.owner = pair.first.other());
+        let result = catch_unwind(AssertUnwindSafe(|| phase(self)));
+        self.with_pair(|pair| pair.owner = pair.first);
+        result.unwrap_or_else(|panic| resume_unwind(panic)).map_err(of_second)
+    }
+
+    /// Whether the operator injects faults of its own here, which no fork would heal.
+    pub(crate) fn has_unscheduled_faults(&self) -> bool {
+        self.pair.as_ref().is_some_and(|pair| pair.story.hides_fence && pair.owner == Side::Old)
+    }
+
+    /// Whether a topic may refuse writes, as a copy or behind a fence.
+    pub(crate) fn may_be_read_only(&self, topic: &str) -> bool {
+        let is_standby = |pair: &Pair| pair.first == Side::Old && pair.owner == Side::New;
+        self.pair.as_deref().is_some_and(|pair| topic.starts_with(PREFIX) || is_standby(pair))
+    }
+
+    /// Ends the mirrors, so that the clusters can come to rest. The second one is then audited by
+    /// itself, and added to this world's report.
+    pub(crate) fn end_mirroring(
+        &mut self,
+        audit: impl FnOnce(&mut World) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        if self.pair.is_none() {
+            return Ok(());
+        }
+        let shared = Shared::default();
+        Tasks::one(&shared, self, operator::retire)?.finish(self)?;
+        let Pair { new, old, first, history, .. } = *self.pair.take().expect("it was seen");
+        let acked = history.sent.iter().filter(|sent| sent.place.is_some()).count() as u64;
+        let begun = history.sent.len() as u64;
+        let (unknown, records) = (begun - acked, [begun, acked, history.read]);
+        self.ledger.tally.add(&crate::ledger::Tally { begun, acked, refused: 0, unknown, records });
+        for check in ["mirror_equal", "mirror_groups", "mirror_live"] {
+            self.looks.entry(check).or_default().judge();
+        }
+        let second = if first == Side::Old { Some(new) } else { old };
+        let Some(mut second) = second else { return Ok(()) };
+        let audited = audit(&mut second);
+        if audited.is_err() {
+            self.now = second.now;
+            self.copy_story(&mut second);
+        }
+        (self.events, self.armed) = (self.events + second.events, self.armed + second.armed);
+        self.hash.number(second.hash.finish());
+        self.reached.add(&second.all_marks());
+        audited.map_err(of_second)
+    }
+
+    /// Takes the important lines of the second cluster's story.
+    fn copy_story(&mut self, second: &mut World) {
+        let Some(story) = &mut self.story else { return };
+        for Line { at, kind, actor, text } in second.story.get_or_insert_default().drain(..) {
+            if kind == Kind::Note || kind.is_telling() && kind != Kind::Sync {
+                let text = format!("second cluster, {actor}: {text}");
+                story.push(Line { at, kind: Kind::Note, actor: Actor::World, text });
             }
-            pair.step(span)?;
-            pair.ready.keys().copied().collect()
-        };
-        for id in ready {
-            let task = &mut tasks[id as usize];
-            let polled = task
-                .as_mut()
-                .map(|task| task.as_mut().poll(&mut Context::from_waker(Waker::noop())));
-            if let Some(Poll::Ready(result)) = polled {
-                *task = None;
-                result?;
-            }
-            pair.borrow_mut().ready.remove(&id);
         }
     }
-    drop(tasks);
-    pair.borrow_mut().count();
-    Ok(())
 }
 
-impl<'w> Pair<'w> {
-    fn new(new: &'w mut World) -> Pair<'w> {
-        let (seed, scenario) = (new.seed, Arc::clone(&new.scenario));
-        let story = scenario.mirror.clone().expect("the caller has seen it");
+fn of_second(failure: Failure) -> Failure {
+    const SECOND: &str = "the second cluster: ";
+    Failure { what: format!("{SECOND}{}", failure.what.trim_start_matches(SECOND)), ..failure }
+}
+
+impl Pair {
+    fn new(seed: u64, scenario: &Scenario, story: Mirroring) -> Pair {
         let mut chance = Chance::of(seed, Entity::World, Purpose::Cluster);
-        let first_offset = scenario.limits.first_offset;
-        // Only the source's logs start late. The caller's world has not begun yet.
+        let first = if story.is_first_source { Side::Old } else { Side::New };
         let of = |side: Side| {
-            let mut scenario = Scenario::clone(&scenario);
-            scenario.broker.endpoints[0].host = side.host().into();
-            scenario.limits.first_offset = if side == Side::Old { first_offset } else { 0 };
-            let mut world =
-                World::new(if side == Side::New { seed } else { !seed }, Arc::new(scenario));
-            if new.story.is_some() {
-                world.begin_story();
-            }
-            world
+            let mut own = match scenario.second.as_deref() {
+                _ if side == first => scenario.clone(),
+                second => second.unwrap_or(scenario).without_clients(),
+            };
+            own.broker.endpoints[0].host = side.host().into();
+            // Only the source's logs start late.
+            own.limits.first_offset *= u64::from(side == Side::Old);
+            World::of_one_cluster(if side == first { seed } else { !seed }, Arc::new(own))
         };
-        let (old, target) = ((!story.is_kafka).then(|| of(Side::Old)), of(Side::New));
-        let hashes = new.hashes.take();
-        *new = target;
-        new.hashes = hashes;
+        let (old, new) = ((!story.is_kafka).then(|| of(Side::Old)), of(Side::New));
         let outages =
             (0..story.outages).map(|_| Outage::draw(&mut chance, scenario.span)).collect();
-        let has = |names: &[&str]| {
-            scenario.faults.iter().any(|f| names.contains(&crate::fault::FAULTS[f.row].name))
-        };
+        let has_wrong_clocks = (old.iter().chain([&new]))
+            .flat_map(|world| &world.scenario.faults)
+            .any(|fault| fault.name().starts_with("clock_"));
+        let first_offset = old.as_ref().map_or(scenario, |old| &*old.scenario).limits.first_offset;
         Pair {
             kafka: Kafka::new(
                 Chance::of(seed, Entity::Node(u32::MAX), Purpose::Content),
                 first_offset as i64,
                 story.kafka,
             ),
-            history: History::new(has(&["clock_step", "clock_frozen", "clock_drift"])),
+            history: History::new(has_wrong_clocks),
             heap: Heap::new(Chance::of(seed, Entity::Node(u32::MAX), Purpose::Ties)),
             calls: Calls::new(outages),
             troubles: Troubles { refused_topics: story.refused_topics, ..Troubles::default() },
             now: 0,
+            healed_at: None,
+            clients: 0,
             ready: BTreeMap::new(),
             awaited: String::new(),
+            owner: first,
+            first,
             new,
             old,
             story,
@@ -176,61 +269,68 @@ impl<'w> Pair<'w> {
     }
 
     fn world(&mut self, side: Side) -> Option<&mut World> {
-        if side == Side::New { Some(self.new) } else { self.old.as_mut() }
+        if side == Side::New { Some(&mut self.new) } else { self.old.as_mut() }
+    }
+
+    fn scenario(&self, side: Side) -> Option<&Scenario> {
+        let world = if side == Side::New { Some(&self.new) } else { self.old.as_ref() };
+        world.map(|world| &*world.scenario)
+    }
+
+    /// Whether that holds for the scenario of either cluster.
+    fn has(&self, test: impl Fn(&Scenario) -> bool) -> bool {
+        [Side::Old, Side::New].into_iter().filter_map(|side| self.scenario(side)).any(test)
     }
 
     fn nodes(&self, side: Side) -> u32 {
-        if side == Side::Old && self.old.is_none() {
-            kafka::BROKERS
-        } else {
-            self.new.scenario.nodes
-        }
+        self.scenario(side).map_or(kafka::BROKERS, |scenario| scenario.nodes)
     }
 
     /// Adds a line to the run's story.
     fn tell(&mut self, text: impl FnOnce() -> String) {
-        self.new.tell_as(Kind::Note, Actor::World, text);
+        let first = self.first;
+        self.world(first).expect("it is a world").tell(Actor::World, text);
     }
 
-    /// The next event of either world, or between them.
-    fn step(&mut self, span: Nanos) -> Result<(), Failure> {
+    fn set_time(&mut self, now: Nanos) {
+        self.now = now;
+        self.old.iter_mut().chain([&mut self.new]).for_each(|world| world.now = now);
+    }
+
+    pub(crate) fn heal(&mut self) {
+        self.healed_at = Some(self.now);
+        self.old.iter_mut().chain([&mut self.new]).for_each(World::heal);
+    }
+
+    fn next_event(&self) -> Option<(Nanos, Option<Side>)> {
         let of_world = |world: &World, side| world.next().map(|(at, _)| (at, Some(side)));
         let old = self.old.as_ref().and_then(|world| of_world(world, Side::Old));
         let own = self.heap.peek().map(|(at, _)| (at, None));
-        let (at, side) = [old, of_world(self.new, Side::New), own]
-            .into_iter()
-            .flatten()
-            .min()
-            .expect("the operator waits");
-        if at > span + PATIENCE {
-            return Err(Failure::new(
-                "mirror_live",
-                format!("the operator still waits: {}", self.awaited),
-            ));
-        }
-        let heals = at >= span && self.new.stormy;
-        self.now = if heals { self.now.max(span) } else { at };
-        for world in self.old.iter_mut().chain([&mut *self.new]) {
-            world.now = self.now;
-            if heals {
-                world.heal();
-            }
-        }
+        [old, of_world(&self.new, Side::New), own].into_iter().flatten().min()
+    }
+
+    pub(crate) fn next_at(&self) -> Option<Nanos> {
+        self.next_event().map(|(at, _)| at)
+    }
+
+    /// The next event of either cluster, or between them. False if there is none.
+    pub(crate) fn step(&mut self) -> Result<bool, Failure> {
+        let Some((at, side)) = self.next_event() else { return Ok(false) };
+        self.set_time(at);
         match side {
-            _ if heals => Ok(()),
-            Some(side) => self.step_world(side),
+            Some(side) => self.step_world(side)?,
             None => {
                 let (_, due) = self.heap.pop().expect("it was seen");
                 self.on_due(due);
-                Ok(())
             }
         }
+        Ok(true)
     }
 
     fn step_world(&mut self, side: Side) -> Result<(), Failure> {
         let world = self.world(side).expect("it has an event");
         let known = world.facts.len();
-        let stepped = world.step();
+        let stepped = world.happen();
         let facts = world.facts[known..].iter();
         let warnings: Vec<String> = facts
             .filter_map(
@@ -238,42 +338,19 @@ impl<'w> Pair<'w> {
             )
             .collect();
         let guests = world.take_guests();
-        if let Some(lines) = self.old.as_mut().and_then(|old| old.story.as_mut()) {
-            let is_told = |kind: &Kind| {
-                matches!(
-                    kind,
-                    Kind::Fact | Kind::Fault | Kind::Mended | Kind::Down | Kind::Boot | Kind::Note
-                )
-            };
-            for line in std::mem::take(lines).into_iter().filter(|line| is_told(&line.kind)) {
-                self.tell(|| format!("source, {:?}: {}", line.actor, line.text));
-            }
+        match (&mut self.old, self.first) {
+            (Some(old), Side::Old) => old.copy_story(&mut self.new),
+            (Some(old), Side::New) => self.new.copy_story(old),
+            (None, _) => {}
         }
+        stepped.map_err(|failure| if side == self.first { failure } else { of_second(failure) })?;
         warnings.iter().for_each(|what| self.history.on_warning(what));
         self.on_guests(side, guests);
         if self.old.is_none() {
-            acls::check(self.new)?;
+            acls::check(&self.new)?;
             kafka::check(self)?;
         }
-        stepped.map(drop).map_err(|failure| match side {
-            Side::Old => Failure { what: format!("the source: {}", failure.what), ..failure },
-            Side::New => failure,
-        })
-    }
-
-    /// Adds the source and the clients to the run's report.
-    fn count(&mut self) {
-        let acked = self.history.sent.iter().filter(|sent| sent.place.is_some()).count() as u64;
-        let (sent, tally) = (self.history.sent.len() as u64, &mut self.new.ledger.tally);
-        (tally.begun, tally.acked, tally.unknown, tally.records) =
-            (sent, acked, sent - acked, [sent, acked, self.history.read]);
-        for check in ["mirror_equal", "mirror_groups", "mirror_live"] {
-            self.new.looks.entry(check).or_default().judge();
-        }
-        if let Some(old) = &self.old {
-            self.new.events += old.events;
-            self.new.hash.number(old.hash.finish());
-        }
+        Ok(())
     }
 
     fn interval_ms(&self) -> u64 {

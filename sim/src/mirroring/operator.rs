@@ -1,31 +1,41 @@
 //! The operator: creates the mirror, remedies its failures as the manual says, and cuts over.
+//!
+//! It runs the real commands. It sends requests of its own to watch the mirror, and for what no
+//! command line can say.
 
-mod admin;
+pub(super) mod admin;
 mod claims;
 mod groups;
+mod results;
 
-use super::calls::{Outage, PASSWORD};
+use super::calls::{CREDENTIALS, Outage};
 use super::client::Client;
+use super::commands::refute;
 use super::history::{LATE, LEDGERS, PLACES, PLAIN, TABLE, TRIMMED};
-use super::{Side, audit, kafka, workload};
+use super::tasks::join;
+use super::{Side, audit, kafka, standby, workload};
 use crate::failure::Failure;
 use crate::heap::MS;
 use crate::scenario::{Ending, Mirroring};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::base::mirror::{Cause, Fence, MirrorCommand, MirrorReply, MirrorStatus};
-use sordini_core::base::mirror::{Phase, TopicEnds, TopicStatus, Without};
+use sordini_core::base::mirror::{Phase, TopicStatus};
+use std::cell::Cell;
 
 const NAME: &str = "m";
+const PATTERN: &str = "m-.*";
 const POLL_MS: u64 = 40;
 
-struct Operator<'p, 'w> {
-    client: Client<'p, 'w>,
+struct Operator<'p> {
+    client: Client<'p>,
     story: Mirroring,
     /// The cluster that has the mirror.
     side: Side,
     /// The copies that are tiered.
     tiered: BTreeSet<[u8; 16]>,
     has_paused: bool,
+    /// Whether `mirror stop` runs, which would leave out a copy that is deleted meanwhile.
+    is_stopping: bool,
     /// The true offsets of the groups that commit rarely.
     positions: BTreeMap<&'static str, i64>,
     sample: claims::Sample,
@@ -35,12 +45,24 @@ fn failure(what: String) -> Failure {
     Failure::new("mirror_live", what)
 }
 
-pub(super) async fn operate(client: Client<'_, '_>) -> Result<(), Failure> {
+fn is_stopped(status: &MirrorStatus) -> bool {
+    status.topics.len() == 5 && status.topics.iter().all(|topic| topic.phase == Phase::Stopped)
+}
+
+pub(super) async fn operate(client: Client<'_>) -> Result<(), Failure> {
     let (story, span) = client.with(|pair| (pair.story.clone(), pair.new.scenario.span));
     client.pair().history.cleans_markers = story.cleans_markers;
     let (tiered, positions, sample) = Default::default();
-    let mut operator =
-        Operator { client, story, side: Side::New, tiered, has_paused: false, positions, sample };
+    let mut operator = Operator {
+        client,
+        story,
+        side: Side::New,
+        tiered,
+        has_paused: false,
+        is_stopping: false,
+        positions,
+        sample,
+    };
     for (topic, partitions) in [(PLAIN, 2), (TABLE.0, 1), (LEDGERS[0].0, 1), (LEDGERS[1].0, 1)] {
         admin::create_topic(&mut operator.client, topic, partitions).await;
     }
@@ -74,21 +96,43 @@ pub(super) async fn operate(client: Client<'_, '_>) -> Result<(), Failure> {
     operator
         .wait("the producers to finish", |client, _| client.pair().history.producers == 0)
         .await?;
-    operator.audit().await
+    operator.audit().await?;
+    operator.check_results().await
 }
 
-impl Operator<'_, '_> {
+/// Pauses the mirrors that have copies, and deletes the others.
+pub(super) async fn retire(mut client: Client<'_>) -> Result<(), Failure> {
+    client.pair().awaited = "the end of the mirrors".into();
+    let is_kafka = client.pair().story.is_kafka;
+    for side in [Side::New, Side::Old].into_iter().filter(|side| *side == Side::New || !is_kafka) {
+        loop {
+            client.sleep(POLL_MS).await;
+            let Some(overview) = admin::overview(&mut client, side).await else { continue };
+            let line = overview.mirrors.iter().find_map(|MirrorStatus { name, topics, .. }| {
+                if topics.iter().any(|topic| topic.phase.is_fetched()) {
+                    return Some(format!("mirror pause {name}"));
+                }
+                let has_copies = topics.iter().any(|topic| topic.phase.is_copy());
+                (!has_copies).then(|| format!("mirror delete {name}"))
+            });
+            let Some(line) = line else { break };
+            client.run(side, &line).await?;
+        }
+    }
+    Ok(())
+}
+
+impl Operator<'_> {
     /// Repeats a command until it has a reply.
     async fn try_run(&mut self, command: MirrorCommand) -> Result<MirrorReply, String> {
         self.client.with(|pair| pair.awaited = format!("a reply to {command:?}"));
-        let has_password =
-            matches!(command, MirrorCommand::Create { .. } | MirrorCommand::Update { .. });
+        let has_password = matches!(command, MirrorCommand::Update { .. });
         loop {
             if let Some(reply) = admin::command(
                 &mut self.client,
                 self.side,
                 &command,
-                has_password.then_some(PASSWORD),
+                has_password.then_some(CREDENTIALS),
             )
             .await
             {
@@ -104,19 +148,33 @@ impl Operator<'_, '_> {
         self.try_run(command).await.map_err(|why| failure(format!("{refused}: {why}")))
     }
 
+    /// The ordinary workloads expect to be the only ones that change ACLs and quotas.
+    fn without(&self) -> &'static str {
+        let has_loads = self.client.pair().has(|scenario| !scenario.loads.is_empty());
+        if has_loads { "--without=acls,quotas" } else { "" }
+    }
+
+    /// The mirror keeps trying a source that the command has given up on.
     async fn create(&mut self) -> Result<(), Failure> {
-        let (other, throttle_bytes) =
-            (self.side.other(), [0, 0, 60_000][self.client.below(3) as usize]);
-        let nodes = self.client.pair().nodes(other) as u16;
-        let addresses: Vec<_> =
-            (0..nodes).map(|n| format!("{}:{}", other.host(), Mirroring::FIRST_PORT + n)).collect();
-        let (name, source, without) = (NAME.into(), addresses.join(","), Without::default());
-        self.run(MirrorCommand::Create { name, source, throttle_bytes, without }).await.map(drop)
+        let (source, without) = (self.client.source(Side::Old), self.without());
+        let throttle = [0, 0, 60_000][self.client.below(3) as usize];
+        let line =
+            format!("mirror create {NAME} {source} {without} --throttle {throttle} --timeout 1");
+        self.client.pair().awaited = format!("the success of `{line}`");
+        while self.client.run(self.side, &line).await?.code != 0
+            && admin::describe(&mut self.client, self.side, NAME).await.is_none()
+        {
+            self.client.sleep(POLL_MS).await;
+        }
+        Ok(())
     }
 
     async fn start(&mut self) -> Result<(), Failure> {
-        let patterns = vec!["m-.*".into()];
-        self.run(MirrorCommand::Start { name: NAME.into(), patterns }).await.map(drop)
+        let line = format!("mirror start {NAME} {PATTERN} --timeout 1");
+        while self.client.run(self.side, &line).await?.code != 0
+            && self.look("the start").await?.patterns.is_empty()
+        {}
+        Ok(())
     }
 
     async fn resume(&mut self) -> Result<(), Failure> {
@@ -129,7 +187,7 @@ impl Operator<'_, '_> {
         let asked = self.client.pair().now;
         let status = loop {
             self.client.sleep(POLL_MS).await;
-            match admin::describe(&mut self.client, self.side).await {
+            match admin::describe(&mut self.client, self.side, NAME).await {
                 Some(status) => break status,
                 None => self.client.pair().awaited = format!("{awaited}, without a status"),
             }
@@ -167,7 +225,7 @@ impl Operator<'_, '_> {
     async fn wait(
         &mut self,
         awaited: &str,
-        is_done: impl Fn(&Client<'_, '_>, &MirrorStatus) -> bool,
+        is_done: impl Fn(&Client<'_>, &MirrorStatus) -> bool,
     ) -> Result<MirrorStatus, Failure> {
         loop {
             let status = self.look(awaited).await?;
@@ -209,20 +267,23 @@ impl Operator<'_, '_> {
                 )));
             }
             Cause::Deleted => {}
-            _ if self.client.pair().calls.is_source_lost => {}
+            _ if self.is_stopping || self.client.pair().calls.is_source_lost => {}
             // Only the table has tombstones, so the others lose nothing by skipping.
             cause if cause == Cause::Overtaken || place == Some(LEDGERS[1]) => {
-                let patterns = vec![topic.topic.clone()];
-                _ = self
-                    .try_run(MirrorCommand::Resume { name: NAME.into(), patterns, skips: true })
-                    .await;
+                let line = format!("mirror resume {NAME} {} --skip --timeout 1", topic.topic);
+                self.client.run(self.side, &line).await?;
             }
             _ => {
                 self.client.with(|pair| {
                     pair.history.has_recopied |= topic.topic == PLAIN;
                     pair.history.has_tombstones = false;
                 });
-                admin::delete_topic(&mut self.client, self.side, topic.id).await;
+                // The command names the topic, so a delayed request could hit the next copy.
+                if self.client.with(|pair| claims::is_calm(pair)) {
+                    self.client.run(self.side, &format!("topic delete {}", topic.topic)).await?;
+                } else {
+                    admin::delete_topic(&mut self.client, self.side, topic.id).await;
+                }
             }
         }
         Ok(())
@@ -292,63 +353,86 @@ impl Operator<'_, '_> {
         self.resume().await
     }
 
-    /// Begins a cut-over of all topics. False if it is refused for now.
-    async fn begin_stop(&mut self, is_forced: bool, timeout_ms: u64) -> bool {
-        let stop = |confirmed| MirrorCommand::Stop {
-            name: NAME.into(),
-            patterns: Vec::new(),
-            is_forced,
-            timeout_ms,
-            confirmed,
-        };
-        let Ok(MirrorReply::Plan { topics }) = self.try_run(stop(Vec::new())).await else {
-            return false;
-        };
-        if topics.len() < 5 && !is_forced {
-            return false;
-        }
-        if self.story.stalls_fetches && !is_forced {
-            self.story.stalls_fetches = false;
-            self.client.with(|pair| {
-                let during = pair.now..pair.after_ms(pair.interval_ms() * 3 / 2);
-                pair.calls.outages.push(Outage {
-                    during,
-                    stalls: true,
-                    is_of_fetches: true,
-                    node: None,
-                });
-            });
-            self.client.sleep(150).await;
-        }
-        let confirmed = topics.into_iter().map(|planned| planned.topic).collect();
-        matches!(self.try_run(stop(confirmed)).await, Ok(MirrorReply::Done { .. }))
+    /// Asks for the plan of a cut-over, or begins one that has too little time.
+    async fn hasty_stop(&mut self, confirmed: Vec<String>) -> Result<MirrorReply, String> {
+        let (name, patterns, is_forced) = (NAME.into(), Vec::new(), false);
+        self.try_run(MirrorCommand::Stop { name, patterns, is_forced, timeout_ms: 20, confirmed })
+            .await
+    }
+
+    async fn stall_fetches(&mut self) {
+        self.client.with(|pair| {
+            let during = pair.now..pair.after_ms(pair.interval_ms() * 3 / 2);
+            let outage = Outage { during, stalls: true, is_of_fetches: true, node: None };
+            pair.calls.outages.push(outage);
+        });
+        self.client.sleep(150).await;
     }
 
     /// Cuts over, as often as it takes. Returns with the final offsets.
     async fn stop(&mut self) -> Result<(), Failure> {
         self.client.pair().history.is_moving = true;
-        let mut timeout_ms = [20, 6000, 6000][self.client.below(3) as usize];
-        let mut bystander = None;
+        let mut is_hasty = self.client.below(3) == 0;
         loop {
-            let status = self.look("a cut-over").await?;
-            if status.topics.len() == 5 && status.topics.iter().all(|t| t.phase == Phase::Stopped) {
-                break;
-            } else if status.topics.iter().any(|topic| topic.phase.is_stopping()) {
+            let (status, mut bystander) = (self.look("a cut-over").await?, None);
+            if status.topics.iter().any(|t| t.phase.is_stopping() || t.state() == "failed") {
                 continue;
-            } else if !status.stop_error.is_empty() {
-                self.expect_unfenced().await?;
             }
-            if self.story.hides_fence
-                && timeout_ms > 20
-                && status.topics.iter().all(|t| t.lag_ms == Some(0))
-            {
-                self.story.hides_fence = false;
-                bystander = self.hide_metadata().await;
+            if !is_stopped(&status) {
+                if !status.stop_error.is_empty() {
+                    self.expect_unfenced().await?;
+                }
+                let plan = match self.hasty_stop(Vec::new()).await {
+                    Ok(MirrorReply::Plan { topics }) if topics.len() == 5 => topics,
+                    _ => continue,
+                };
+                if is_hasty {
+                    let begun = self.hasty_stop(plan.into_iter().map(|p| p.topic).collect()).await;
+                    is_hasty = !matches!(begun, Ok(MirrorReply::Done { .. }));
+                    continue;
+                }
+                if std::mem::take(&mut self.story.hides_fence) {
+                    bystander = self.hide_metadata().await;
+                }
+                if std::mem::take(&mut self.story.stalls_fetches) {
+                    self.stall_fetches().await;
+                }
             }
-            let has_begun = self.begin_stop(false, timeout_ms).await;
-            timeout_ms = if has_begun { 6000 } else { timeout_ms };
-            if let Some(bystander) = bystander.take() {
-                self.elect_uninformed(bystander).await?;
+            if self.run_stop(bystander).await? {
+                return self.await_positions().await;
+            }
+        }
+    }
+
+    /// Runs the command, and moves the clients as soon as it has opened the topics. False if it
+    /// has failed.
+    async fn run_stop(&mut self, bystander: Option<u32>) -> Result<bool, Failure> {
+        let (terminal, side, missing) = (self.client.another(), self.side, self.missing_topics());
+        let has_succeeded: Cell<Option<bool>> = Cell::new(None);
+        let command = async {
+            let line = format!("mirror stop {NAME} --yes --timeout 6");
+            let exit = terminal.run(side, &line).await?;
+            has_succeeded.set(Some(exit.code != 1));
+            let hidden = terminal.with(|p| p.troubles.offline_group.or(p.troubles.denied_group));
+            refute(&line, &exit, missing.or(hidden.map(|_| "a group's offsets are not copied")))
+        };
+        self.is_stopping = true;
+        join(command, self.move_clients(bystander, &has_succeeded)).await?;
+        self.is_stopping = false;
+        Ok(has_succeeded.get() == Some(true))
+    }
+
+    async fn move_clients(
+        &mut self,
+        bystander: Option<u32>,
+        has_succeeded: &Cell<Option<bool>>,
+    ) -> Result<(), Failure> {
+        if let Some(bystander) = bystander {
+            self.elect_uninformed(bystander).await?;
+        }
+        while !is_stopped(&self.look("the cut-over of `mirror stop`").await?) {
+            if has_succeeded.get() == Some(false) {
+                return Ok(());
             }
         }
         // The producers that were left behind still try the source.
@@ -396,10 +480,8 @@ impl Operator<'_, '_> {
     /// Kills a leader of the source once the cut-over is done, or has had its time.
     async fn elect_uninformed(&mut self, bystander: u32) -> Result<(), Failure> {
         let (side, until) = (self.side.other(), self.client.pair().now + 2500 * MS);
-        self.wait("a cut-over", |client, status| {
-            client.pair().now > until || status.topics.iter().all(|t| !t.phase.is_stopping())
-        })
-        .await?;
+        self.wait("a cut-over", |client, status| client.pair().now > until || is_stopped(status))
+            .await?;
         self.client.with(|pair| pair.world(side).map(|world| world.kill(bystander)));
         self.client.sleep(1200).await;
         self.client.with(|pair| {
@@ -422,7 +504,7 @@ impl Operator<'_, '_> {
             if status.topics.iter().all(|topic| topic.phase == Phase::Stopped) {
                 break status;
             }
-            self.begin_stop(true, 0).await;
+            self.client.run(self.side, &format!("mirror stop {NAME} --force --yes")).await?;
         };
         self.client.with(|pair| {
             for place in PLACES {
@@ -437,25 +519,10 @@ impl Operator<'_, '_> {
     }
 
     async fn reverse(&mut self) -> Result<(), Failure> {
-        let status = self.wait("the final offsets", |_, status| status.has_final_offsets).await?;
-        self.run(MirrorCommand::Release { name: NAME.into(), patterns: Vec::new() }).await?;
         self.leave_group_behind().await;
-        self.side = Side::Old;
         self.client.pair().history.is_reversed = true;
-        self.create().await?;
-        self.wait("the way back", |_, status| status.cluster_id.is_some()).await?;
-        let ends = |topic: &TopicStatus| {
-            let mut ends = TopicEnds::default();
-            (ends.topic, ends.id) = (topic.topic.clone(), topic.id);
-            ends.ends = topic.finals.iter().map(|state| state.end).collect();
-            ends
-        };
-        self.run(MirrorCommand::Adopt {
-            name: NAME.into(),
-            topics: status.topics.iter().map(ends).collect(),
-        })
-        .await?;
-        self.start().await?;
+        self.run_reverse("").await?;
+        self.side = Side::Old;
         self.client.sleep(600).await;
         self.stop().await
     }
@@ -467,10 +534,7 @@ impl Operator<'_, '_> {
             self.client.sleep(POLL_MS).await;
         }
         self.client.pair().calls.is_source_lost = false;
-        let until = self.client.with(|pair| {
-            let last = pair.new.scenario.span + super::PATIENCE - 5000 * MS;
-            pair.after_ms(15 * pair.interval_ms()).min(last)
-        });
+        let until = self.client.with(|pair| pair.after_ms(15 * pair.interval_ms()));
         loop {
             let status = self.look("the audit").await?;
             if let Some(topic) = status.topics.iter().find(|topic| topic.strays > 0) {
@@ -497,7 +561,7 @@ impl Operator<'_, '_> {
             // Nine links poll ten times in an interval, and a few rounds of ten requests may fall in.
             let allowed = 100 + 200 * (pair.now - since) / (pair.interval_ms() * MS);
             match pair.history.mirror_requests - before {
-                count if count > allowed => Err(Failure::new(
+                count if count > allowed && standby::topic(pair).is_none() => Err(Failure::new(
                     "costs_bounded",
                     format!("an idle mirror has sent {count} requests, but {allowed} are allowed"),
                 )),

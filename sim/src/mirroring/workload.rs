@@ -2,9 +2,10 @@
 
 mod reader;
 
+use super::Side;
 use super::client::{Client, Server, TRANSACTION, checked};
 use super::history::{CONSUMED, LATE, LEDGERS, Place, Sent, TABLE, TRIMMED};
-use super::{Side, Task};
+use super::tasks::Task;
 use crate::failure::Failure;
 use crate::scenario::Ending;
 use bytes::Bytes;
@@ -29,7 +30,7 @@ const STAYER: &str = "stayer";
 const KEYS: u64 = 6;
 const BACKOFF_MS: u64 = 30;
 
-pub(super) fn tasks<'p, 'w: 'p>(client: &mut dyn FnMut() -> Client<'p, 'w>) -> Vec<Task<'p>> {
+pub(super) fn tasks<'p>(client: &mut dyn FnMut() -> Client<'p>) -> Vec<Task<'p>> {
     vec![
         Box::pin(produce(client(), &[TRIMMED, CONSUMED, CONSUMED], true)),
         Box::pin(produce(client(), &[TRIMMED, CONSUMED, LATE], false)),
@@ -52,7 +53,7 @@ struct Session {
     sequences: BTreeMap<Place, i32>,
 }
 
-async fn init(client: &mut Client<'_, '_>, side: Side, is_transactional: bool) -> Option<Session> {
+async fn init(client: &mut Client<'_>, side: Side, is_transactional: bool) -> Option<Session> {
     let transactional_id = is_transactional.then_some(Str::of(TRANSACTIONAL_ID));
     let request = InitProducerIdRequest {
         transactional_id,
@@ -71,12 +72,12 @@ async fn init(client: &mut Client<'_, '_>, side: Side, is_transactional: bool) -
 }
 
 /// False if leader epochs begin so high that a cut-over cannot raise them.
-fn has_eras(client: &Client<'_, '_>) -> bool {
-    client.pair().new.scenario.limits.first_leader_epoch < 1 << 30
+fn has_eras(client: &Client<'_>) -> bool {
+    !client.pair().has(|scenario| scenario.limits.first_leader_epoch >= 1 << 30)
 }
 
 /// A batch of new records, and the index of its first one in the history.
-fn batch(client: &Client<'_, '_>, session: &Session, to: Place) -> (Bytes, usize, usize) {
+fn batch(client: &Client<'_>, session: &Session, to: Place) -> (Bytes, usize, usize) {
     let pair = &mut *client.pair();
     let sequence = session.sequences.get(&to).copied().unwrap_or(0);
     let codec = if pair.chance.odds(1, 5) { Codec::Lz4 } else { Codec::None };
@@ -100,10 +101,10 @@ fn batch(client: &Client<'_, '_>, session: &Session, to: Place) -> (Bytes, usize
 
 /// Sends a batch until it is acknowledged or refused, or `gives_up`. False ends the session.
 async fn send(
-    client: &mut Client<'_, '_>,
+    client: &mut Client<'_>,
     session: &mut Session,
     to: Place,
-    gives_up: impl Fn(&Client<'_, '_>) -> bool,
+    gives_up: impl Fn(&Client<'_>) -> bool,
 ) -> Result<bool, Failure> {
     let has_issued = |side| client.pair().history.producer_ids.contains(&(side, session.id));
     if has_issued(Side::Old) && has_issued(Side::New) {
@@ -145,12 +146,8 @@ async fn send(
 
 /// An `is_early` producer moves before the cut-over, and retries. The others try the old cluster
 /// for a while after it.
-async fn produce(
-    mut client: Client<'_, '_>,
-    places: &[Place],
-    is_early: bool,
-) -> Result<(), Failure> {
-    let side_of = |client: &Client<'_, '_>| {
+async fn produce(mut client: Client<'_>, places: &[Place], is_early: bool) -> Result<(), Failure> {
+    let side_of = |client: &Client<'_>| {
         let pair = client.pair();
         let is_early = is_early && pair.history.is_moving && pair.story.ending != Ending::None;
         if is_early { pair.history.home.other() } else { pair.history.home }
@@ -170,19 +167,19 @@ async fn produce(
         };
         let to = places[client.below(places.len() as u64) as usize];
         let gives_up =
-            |client: &Client<'_, '_>| side_of(client) != side || client.pair().history.is_over;
+            |client: &Client<'_>| side_of(client) != side || client.pair().history.is_over;
         let exists = to != LATE || client.bound(side, to, true).await.is_ok();
         if exists && !send(&mut client, open, to, gives_up).await? {
             // Java and librdkafka bump the epoch by themselves.
             (open.epoch, open.sequences) = (open.epoch + 1, BTreeMap::new());
-            session.take_if(|_| client.below(8) == 0);
+            session.take_if(|open| client.below(8) == 0 || open.epoch == i16::MAX);
         }
     }
     client.pair().history.producers -= 1;
     Ok(())
 }
 
-async fn transact(mut client: Client<'_, '_>) -> Result<(), Failure> {
+async fn transact(mut client: Client<'_>) -> Result<(), Failure> {
     client.pair().history.producers += 1;
     // After a failure, the next session aborts what the last one has left open.
     let (mut session, mut unfinished): (Option<Session>, Option<Side>) = (None, None);
@@ -211,7 +208,7 @@ async fn transact(mut client: Client<'_, '_>) -> Result<(), Failure> {
 }
 
 /// One transaction. False if it has failed.
-async fn transfer(client: &mut Client<'_, '_>, session: &mut Session) -> Result<bool, Failure> {
+async fn transfer(client: &mut Client<'_>, session: &mut Session) -> Result<bool, Failure> {
     let (side, id) = (session.side, Str::of(TRANSACTIONAL_ID));
     let coordinator = (side, Server::Coordinator(TRANSACTION, TRANSACTIONAL_ID));
     let topic = |(name, index): Place| AddPartitionsToTxnTopic {
@@ -273,7 +270,7 @@ async fn transfer(client: &mut Client<'_, '_>, session: &mut Session) -> Result<
 }
 
 /// Reads and commits in sessions, each of which must begin where the last one has ended.
-async fn consume(mut client: Client<'_, '_>, group: &'static str) -> Result<(), Failure> {
+async fn consume(mut client: Client<'_>, group: &'static str) -> Result<(), Failure> {
     // A commit without a response may take effect at any later time.
     let (mut side, mut last, mut doubtful) = (Side::Old, -1, BTreeSet::new());
     let (moves_early, mut has_moved) = (client.below(2) == 0, false);
@@ -312,7 +309,7 @@ async fn consume(mut client: Client<'_, '_>, group: &'static str) -> Result<(), 
 }
 
 /// No copied offset may be ahead of the copied records.
-async fn monitor(mut client: Client<'_, '_>) -> Result<(), Failure> {
+async fn monitor(mut client: Client<'_>) -> Result<(), Failure> {
     while !client.pair().history.is_over {
         client.sleep(150).await;
         let Ok(offset) = client.committed(Side::New, STAYER, CONSUMED, true).await else {
@@ -327,7 +324,7 @@ async fn monitor(mut client: Client<'_, '_>) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn trim(mut client: Client<'_, '_>) -> Result<(), Failure> {
+async fn trim(mut client: Client<'_>) -> Result<(), Failure> {
     loop {
         client.sleep(700).await;
         let keep = client.below(12) as i64;
@@ -341,10 +338,7 @@ async fn trim(mut client: Client<'_, '_>) -> Result<(), Failure> {
 }
 
 /// Deletes all but the last records of [`TRIMMED`] at the source.
-pub(super) async fn delete_records(
-    client: &mut Client<'_, '_>,
-    keep: i64,
-) -> Result<(), ErrorCode> {
+pub(super) async fn delete_records(client: &mut Client<'_>, keep: i64) -> Result<(), ErrorCode> {
     let offset = (client.bound(Side::Old, TRIMMED, true).await? - keep).max(0);
     client.with(|pair| pair.history.deleted = pair.history.deleted.max(offset));
     let partitions =

@@ -35,7 +35,7 @@ pub(super) fn draft_of(seed: u64) -> Draft {
     draft
 }
 
-fn ordinary(seed: u64) -> Draft {
+pub(super) fn ordinary(seed: u64) -> Draft {
     let mut chance = Chance::of(seed, Entity::World, Purpose::Scenario);
     let shape = &mut Shape::draw(seed, &mut chance);
     let focus = Focus::draw(&mut chance, shape);

@@ -1,20 +1,30 @@
 //! Runs with two clusters: the table `[mirror]` of a scenario, and the swarm's draw of them.
 //!
-//! Both clusters have the scenario's nodes, settings and faults, each with its own seed.
+//! A mirror is added to an ordinary run, whose cluster becomes its source or its target. The other
+//! side is a scripted Kafka, or a second cluster with settings and faults of its own.
 
 pub(crate) mod kafka;
 
 use super::draft::{Draft, Keys, keys, set};
-use super::draw::{failovers, faults, limits, pace, replication, storage};
+use super::draw::{failovers, faults, limits, ordinary, pace, replication, storage};
+use super::focus::Focus;
 use super::shape::Shape;
-use super::{BadInput, Params};
+use super::{BadInput, Params, Scenario};
 use crate::chance::{Chance, Entity, Purpose};
+use std::sync::Arc;
 use toml::Table;
 
 /// One seed in so many gets such a run.
 const ONE_IN: u64 = 16;
 /// Seeds with this bit always do.
 const ALWAYS_MIRRORED: u64 = 1 << 58;
+
+/// Workloads and faults that give up acknowledged records, or keep the feature level too low.
+pub(super) const EXCLUDED_KINDS: &[&str] =
+    &["features", "release", "store_loses", "store_rollback", "unclean"];
+/// The same for settings, and those that expire the state of idle clients.
+const EXCLUDED_KEYS: &[&str] =
+    &["feature.level.max", "log.flush", "producer.id.expiration.ms", "tool"];
 
 /// How the operator ends a mirror.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +46,8 @@ pub enum Ending {
 pub struct Mirroring {
     /// Whether the source is a scripted Kafka, and not a second Sordini.
     pub is_kafka: bool,
+    /// Whether the scenario's own cluster is the source, and not the target.
+    pub is_first_source: bool,
     pub(crate) kafka: kafka::KafkaTraits,
     /// See [`Ending`].
     pub ending: Ending,
@@ -67,11 +79,13 @@ impl Mirroring {
     /// The port of node 0. Mirrors tell nodes by their addresses.
     pub const FIRST_PORT: u16 = 9000;
 
-    pub(super) fn read(root: &Params<'_>, is_alone: bool) -> Result<Option<Mirroring>, BadInput> {
+    pub(super) fn read(root: &Params<'_>, has_tool: bool) -> Result<Option<Mirroring>, BadInput> {
         let Some(table) = root.table("mirror")? else { return Ok(None) };
         let endings = [Ending::None, Ending::Stop, Ending::Reverse, Ending::Force];
+        let source = table.choice("source", &["sordini", "kafka", "first"])?;
         let mirroring = Mirroring {
-            is_kafka: table.choice("source", &["sordini", "kafka"])? == Some(1),
+            is_kafka: source == Some(1),
+            is_first_source: source == Some(2),
             kafka: kafka::KafkaTraits::read(&table)?,
             ending: endings
                 [table.choice("ending", &["none", "stop", "reverse", "force"])?.unwrap_or(1)],
@@ -92,8 +106,8 @@ impl Mirroring {
             || mirroring.denies_output
             || mirroring.odd_groups
             || mirroring.offline_coordinator;
-        if !is_alone {
-            return Err(table.bad("a mirror brings its own clients: remove the loads and the tool"));
+        if has_tool {
+            return Err(table.bad("a run has either a mirror or a tool"));
         } else if is_kafka && (ending == Ending::Reverse || hides_fence) {
             return Err(table.bad("reverse and hides_fence need source = \"sordini\""));
         } else if !is_kafka && (mirroring.stale_broker || mirroring.hides_loss) {
@@ -110,29 +124,98 @@ impl Mirroring {
     }
 }
 
-/// The scenario of a seed that gets such a run.
+impl Scenario {
+    /// Reads `[second]`, which has the keys of a scenario.
+    pub(super) fn read_second(
+        root: &Params<'_>,
+        mirror: Option<&Mirroring>,
+        (file, text): (&str, &str),
+    ) -> Result<Option<Arc<Scenario>>, BadInput> {
+        let Some(table) = root.table("second")? else { return Ok(None) };
+        let second = Scenario::read(&table, file, text)?;
+        if mirror.is_none_or(|mirror| mirror.is_kafka) {
+            return Err(table.bad("it needs a [mirror] whose source is not \"kafka\""));
+        } else if !second.loads.is_empty() || second.tool.is_some() || second.mirror.is_some() {
+            return Err(table.bad("loads, the tool and the mirror belong to the first cluster"));
+        } else if table.time("span")? != root.time("span")? {
+            return Err(table.bad_at("span", "both clusters need the same span"));
+        }
+        table.finish()?;
+        Ok(Some(Arc::new(second)))
+    }
+
+    /// The same nodes, settings and faults.
+    pub(crate) fn without_clients(&self) -> Scenario {
+        Scenario { loads: Vec::new(), image: None, is_drawn: false, ..self.clone() }
+    }
+}
+
+/// The scenario of a seed that gets a mirror.
 pub(super) fn draw(seed: u64) -> Option<Draft> {
     let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX - 2), Purpose::Scenario);
     let is_drawn = chance.odds(1, ONE_IN) && seed & super::tiering::ALWAYS_TIERED == 0;
     if !is_drawn && seed & ALWAYS_MIRRORED == 0 {
         return None;
     }
-    let nodes = if seed < super::FIRST_CLUSTER && chance.odds(1, 4) { 1 } else { 3 };
+    let (mut draft, span_s) = (0_u64..).find_map(|attempt| first(seed ^ (attempt << 40)))?;
+    let source = *chance.pick(&["kafka", "kafka", "first", "first", "sordini"]);
+    let nodes = if chance.odds(1, 3) { 1 } else { 3 };
+    story(chance, &mut draft, source, nodes);
+    shorten(&mut draft);
+    if source != "kafka" {
+        let mut second = second(chance, (nodes, span_s), draft.mirror.is_true("hides_fence"));
+        // A tiny journal does not take the largest batches of the ordinary workloads.
+        if source == "first" {
+            second.storage = draft.storage.clone();
+        }
+        shorten(&mut second);
+        let Draft { head, storage, broker, pace, limits, faults, .. } = second;
+        let tables = keys!(storage = storage, broker = broker, pace = pace, limits = limits);
+        draft.second = head.and(tables).and(keys!(fault = faults));
+    }
+    Some(draft)
+}
+
+/// The ordinary run of a seed and its span in seconds, if a mirror can be added to it.
+fn first(seed: u64) -> Option<(Draft, u64)> {
+    let chance = &mut Chance::of(seed, Entity::World, Purpose::Scenario);
+    let mut shape = Shape::draw(seed, chance);
+    // A single node's damage cannot be repaired, and a focus needs its own timing.
+    let loses_records = shape.is_destructive && !shape.is_cluster();
+    if !shape.is_small || loses_records || Focus::draw(chance, &mut shape).is_some() {
+        return None;
+    }
+    let draft = ordinary(seed);
+    let is_excluded = draft.has(EXCLUDED_KINDS)
+        || EXCLUDED_KEYS.iter().any(|key| draft.values(key).next().is_some())
+        || draft.faults.iter().any(|fault| fault.text("mend") == Some("never"));
+    (!is_excluded).then_some((draft, shape.span_s))
+}
+
+/// Lets a whole migration fit a short run.
+fn shorten(draft: &mut Draft) {
+    set!(draft.limits, mirror_interval_ms = 1000);
+    // With one batch in each response, no mirror would keep up with the producers.
+    if draft.limits.number("fetch_bytes_max") == Some(1) {
+        set!(draft.limits, fetch_bytes_max = 1000);
+    }
+}
+
+fn second(chance: &mut Chance, (nodes, span_s): (u64, u64), hides_fence: bool) -> Draft {
     let shape = &Shape {
         nodes,
         founders: nodes,
         replicas: nodes,
-        span_s: *chance.pick(&[3, 4, 5]),
+        span_s,
         is_small: true,
-        // A single node's damage cannot be repaired.
         is_destructive: nodes > 1 && chance.odds(1, 6),
         has_last_epochs: false,
     };
-    let mut draft = Draft { head: keys!(span = format!("{}s", shape.span_s)), ..Draft::default() };
+    let head = keys!(title = "the second cluster", span = format!("{span_s}s"));
+    let mut draft = Draft { head, ..Draft::default() };
     if shape.is_cluster() {
-        set!(draft.head, cluster = true, nodes = 3);
+        set!(draft.head, cluster = true, nodes = nodes);
     }
-    story(chance, &mut draft, shape);
     storage(chance, &mut draft, shape);
     let is_tiered = chance.odds(1, 4);
     set!(
@@ -148,11 +231,6 @@ pub(super) fn draw(seed: u64) -> Option<Draft> {
     replication(chance, &mut draft, shape);
     pace(chance, &mut draft);
     limits(chance, &mut draft, shape);
-    // With one batch in each response, no consumer would keep up with the producers.
-    if draft.limits.number("fetch_bytes_max") == Some(1) {
-        set!(draft.limits, fetch_bytes_max = 1000);
-    }
-    set!(draft.limits, mirror_interval_ms = 1000);
     if is_tiered {
         set!(
             draft.limits,
@@ -165,9 +243,9 @@ pub(super) fn draw(seed: u64) -> Option<Draft> {
         set!(draft.limits, first_offset = (1_u64 << chance.pick(&[15, 32])) - 20);
     }
     // That story needs the leaders to stay where they are.
-    if draft.mirror.is_true("hides_fence") && chance.odds(1, 2) {
+    if hides_fence && chance.odds(1, 2) {
         draft.fault("net_delay", 1, (0, shape.span_s), "1ms..20ms", Table::new());
-        return Some(draft);
+        return draft;
     }
     faults(chance, &mut draft, shape);
     if shape.is_cluster() && chance.odds(1, 2) {
@@ -178,16 +256,15 @@ pub(super) fn draw(seed: u64) -> Option<Draft> {
     }
     // Mirrors need a feature level from which no node is rolled back.
     draft.faults.retain(|fault| fault.text("kind") != Some("release"));
-    Some(draft)
+    draft
 }
 
-fn story(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
-    let is_kafka = chance.odds(1, 2);
+fn story(chance: &mut Chance, draft: &mut Draft, source: &str, second_nodes: u64) {
+    let is_kafka = source == "kafka";
     let ending = *chance.pick(match is_kafka {
         true => &["none", "none", "stop", "stop", "force"],
         false => &["none", "stop", "stop", "reverse", "force"],
     });
-    let source = if is_kafka { "kafka" } else { "sordini" };
     set!(draft.mirror, source = source, ending = ending);
     set!(draft.mirror, outages = chance.below(4), stalls_fetches = chance.odds(1, 2));
     match is_kafka {
@@ -204,7 +281,8 @@ fn story(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
             kafka::draw(chance, draft);
         }
         false => {
-            let can_hide = shape.is_cluster() && ["stop", "reverse"].contains(&ending);
+            let can_hide =
+                source == "sordini" && second_nodes > 1 && ["stop", "reverse"].contains(&ending);
             set!(draft.mirror, hides_fence = can_hide && chance.odds(2, 3));
         }
     }

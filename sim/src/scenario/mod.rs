@@ -134,8 +134,10 @@ pub struct Scenario {
     pub tool: Option<Tool>,
     /// What goes wrong then with the object store.
     pub restore: Option<RestoreFaults>,
-    /// If this is the target of a mirror: its source, and what the operator does.
+    /// A mirror to or from this cluster, and what its operator does.
     pub mirror: Option<Mirroring>,
+    /// The mirror's other cluster, unless it has this one's settings and faults.
+    pub second: Option<Arc<Scenario>>,
     /// Whether the swarm drew it.
     pub is_drawn: bool,
     /// What is valid but probably not meant, with its line.
@@ -305,7 +307,7 @@ impl Scenario {
         let configured = Some(broker.replication_factor as u32).filter(|factor| *factor > 1);
         let replicas = of_cluster("replicas", founders)?.or(configured).unwrap_or(founders);
         let tool = Tool::read(root, nodes, cluster)?;
-        let mirror = Mirroring::read(root, loads.is_empty() && tool.is_none())?;
+        let mirror = Mirroring::read(root, tool.is_some())?;
         Ok(Scenario {
             file: file.to_owned(),
             text: text.to_owned(),
@@ -331,6 +333,7 @@ impl Scenario {
             image: None,
             tool,
             restore: RestoreFaults::read(root, tool)?,
+            second: Scenario::read_second(root, mirror.as_ref(), (file, text))?,
             mirror,
             is_drawn: false,
             warnings,

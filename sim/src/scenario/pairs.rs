@@ -33,6 +33,7 @@ const SETTINGS: &[(&str, Need)] = &[
     ("racks", Key("racks")),
     ("disk sizes", Key("disk_bytes")),
     ("balancing", Key("balance.interval.ms")),
+    ("mirror", Key("mirror_interval_ms")),
     ("relaxed flush", Key("log.flush")),
     ("authorizer", Key("authorizer.class.name")),
     ("feature level 1", Key("feature.level.max")),
@@ -67,6 +68,8 @@ const TRANSACTIONAL: &str = "topic transactional";
 const SHARED: &str = "topic shared";
 const OF_TOPICS: &[&str] = &[COMPACTED, BY_TIME, BY_SIZE, TRIMMED, TIERED, TRANSACTIONAL, SHARED];
 
+const OF_MIGRATIONS: &str = "a migration's checks need level 4, and allow no loss or expiry";
+
 /// No feature of the first list comes with another of the second, besides [`EXCLUSIONS`].
 const CONFLICTS: &[(&[&str], &[&str], &str)] = &[
     (TOPOLOGIES, TOPOLOGIES, "a run has one number of nodes"),
@@ -88,6 +91,9 @@ const CONFLICTS: &[(&[&str], &[&str], &str)] = &[
     (TOOLS, TOOLS, "a run ends with one tool"),
     (TOOLS, DESTRUCTIVE, "a tool's phase injects its own damage, and must know all that there is"),
     (&["balancing"], &["unclean"], "its operator replaces dead nodes by hand"),
+    (&["mirror"], TOOLS, "a backup of copies can tear a transaction, which its check forbids"),
+    (&["mirror"], super::mirroring::EXCLUDED_KINDS, OF_MIGRATIONS),
+    (&["mirror"], &["expiring IDs", "feature level 1", "relaxed flush"], OF_MIGRATIONS),
     (&[COMPACTED], &[TIERED], "the broker refuses to tier a compacted topic"),
 ];
 
@@ -128,7 +134,7 @@ impl Default for Pairs {
 impl Pairs {
     /// Counts the scenario of a seed.
     pub fn add(&mut self, seed: u64) {
-        if balancing::draw(seed).is_none() && super::mirroring::draw(seed).is_none() {
+        if balancing::draw(seed).is_none() {
             self.add_draft(&draft_of(seed));
         }
     }

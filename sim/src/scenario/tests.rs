@@ -85,10 +85,7 @@ fn what_is_no_toml_is_refused_where_it_breaks() {
 #[test]
 fn every_seed_of_the_swarm_draws_a_scenario_that_can_be_read() {
     let drawn: Vec<Scenario> = (0..300).map(draw).collect();
-    // A mirror brings its own clients.
-    assert!(
-        drawn.iter().all(|s| !s.faults.is_empty() && (s.mirror.is_some() || !s.loads.is_empty()))
-    );
+    assert!(drawn.iter().all(|s| !s.faults.is_empty() && !s.loads.is_empty()));
 }
 
 #[test]

@@ -162,6 +162,15 @@ impl Client {
         if self.making { self.spec.byte_ns } else { 0 }
     }
 
+    /// Its bootstrap name leads to a copy of the first topic now. False if it cannot go on there.
+    pub(super) fn change_cluster(&mut self, now: Nanos) -> bool {
+        let is_idle = self.waiting.is_empty() && self.is_finished();
+        self.waiting.clear();
+        (self.conns, self.routes, self.owed) = (BTreeMap::new(), Routes::default(), None);
+        (self.at, self.next.1, self.connect_at, self.wake_at) = (0, now, now, Nanos::MAX);
+        is_idle && self.topic == TopicNo(0) && self.load.change_cluster()
+    }
+
     /// The connection is gone; the client rests for a moment.
     fn disconnected(&mut self, now: Nanos) {
         self.routes.invalidate();

@@ -157,6 +157,12 @@ impl World {
         }
     }
 
+    /// A mirror's source responds, which causes work as a client's request does.
+    pub(super) fn count_source_response(&mut self, len: u64) {
+        self.meter.totals[Count::Requests] += 1;
+        self.meter.totals[Count::RequestBytes] += len;
+    }
+
     /// A node sends a response.
     pub(super) fn count_response(&mut self, node: u32, conn: ConnId, body: &Body) {
         let Some(link) = self.links.find(conn) else { return };

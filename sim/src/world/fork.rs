@@ -6,7 +6,7 @@ use sordini_marks::MARKS;
 
 impl World {
     /// Runs a check on a fork. After a failure this world is the fork, with its story.
-    pub(super) fn in_fork(
+    pub(crate) fn in_fork(
         &mut self,
         check: impl FnOnce(&mut World) -> Result<(), Failure>,
     ) -> Result<(), Failure> {

@@ -3,7 +3,7 @@
 use super::wires::{Effect, LinkFault};
 use super::{Death, World};
 use bytes::{Bytes, BytesMut};
-use sordini_core::seam::source::{SourceCompletion, SourceOp};
+use sordini_core::seam::source::{SourceCompletion, SourceOp, SourceResult};
 use sordini_core::seam::{ConnId, Event, Lane};
 use sordini_log::LogId;
 
@@ -37,13 +37,18 @@ impl World {
     }
 
     pub(crate) fn complete_source(&mut self, process: Process, completion: SourceCompletion) {
+        if let SourceResult::Response { body, .. } = &completion.result {
+            self.count_source_response(body.len() as u64);
+        }
         if self.is_running(process) {
             self.deliver(process.0, Event::Source(Box::new(completion)));
         }
     }
 
     pub(crate) fn connect_guest(&mut self, node: u32) -> ConnId {
-        self.connect(None, node)
+        let conn = self.connect(None, node);
+        self.guest_conns.insert(conn);
+        conn
     }
 
     pub(crate) fn send_as_guest(&mut self, conn: ConnId, frame: BytesMut) {
@@ -51,6 +56,7 @@ impl World {
     }
 
     pub(crate) fn close_guest(&mut self, conn: ConnId) {
+        self.guest_conns.remove(&conn);
         self.hang_up(conn);
     }
 

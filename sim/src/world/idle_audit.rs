@@ -64,7 +64,12 @@ impl World {
             return Ok(());
         }
         let has_open = |node: &Node| {
-            node.shard.node().partitions().values().any(|p| p.transactions.open().next().is_some())
+            let core = node.shard.node();
+            // Only its source can end the transactions of a copy.
+            core.partitions().values().any(|p| {
+                p.transactions.open().next().is_some()
+                    && !core.metadata().mirrors().is_copy(p.topic)
+            })
         };
         let are_over = |world: &World| !world.nodes.iter().any(|n| n.listening && has_open(n));
         let limit = PATIENCE + self.ledger.transactions.timeout_ms_max * MS;

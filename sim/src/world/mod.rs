@@ -45,6 +45,7 @@
 //! | `fleet` | the operator's commands on machines |
 //! | `stops` | who gets the stop lease |
 //! | `guests` | connections and requests of another cluster's mirrors |
+//! | `moving` | clients and their ledger move to a mirror's copy |
 //! | `levels` | what a node of an earlier release is sent and stores |
 //! | `replica_audit` | what each replica holds at rest |
 //! | `wires` | connections between nodes |
@@ -53,7 +54,8 @@
 //! | `stands` | who leads which log, and how far each replica has come, for people |
 //! | `trace` | the hash of everything that happens, and the story for people |
 //!
-//! A world is `Clone`: it can be forked at any event.
+//! A world is `Clone`: it can be forked at any event. With a mirror, it also holds a second
+//! cluster (`crate::mirroring`).
 
 mod advances;
 pub mod aims;
@@ -85,6 +87,7 @@ mod inspection_audit;
 mod journal_audit;
 mod kafka_audit;
 mod levels;
+mod moving;
 mod net;
 mod node;
 mod old_disks;
@@ -129,10 +132,11 @@ use crate::ledger::census::Intervals;
 use crate::ledger::fleet::Fleet;
 use crate::ledger::{Ledger, Retention, TopicNo};
 use crate::marks::Marks;
+use crate::mirroring::Pair;
 use crate::progress::Progress;
 use crate::requests::Said;
 use crate::scenario::Scenario;
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::seam::{ConnId, Fact, NetOp};
 use sordini_log::LogId;
@@ -173,6 +177,8 @@ pub enum WorldEvent {
     Mend { n: u32 },
     /// A request reaches the object store, or a response its node.
     Store { number: u64 },
+    /// An event of the other cluster of a mirror, or of the link to it.
+    Mirror,
 }
 
 /// Nodes, clients, links, and what will happen.
@@ -254,6 +260,9 @@ pub struct World {
     net: Chance,
     audit: audit::Inbox,
     guests: guests::Guests,
+    guest_conns: BTreeSet<ConnId>,
+    /// The other cluster of a mirror, and the link to it.
+    pub(crate) pair: Option<Box<Pair>>,
     sockets: command::Sockets,
     /// Network operations of a turn; kept for its memory.
     net_ops: Vec<NetOp>,
@@ -262,6 +271,13 @@ pub struct World {
 impl World {
     /// Empty disks, processes about to boot, and clients about to connect.
     pub fn new(seed: u64, scenario: Arc<Scenario>) -> World {
+        if let Some(story) = &scenario.mirror {
+            return World::with_mirror(seed, &scenario, story);
+        }
+        World::of_one_cluster(seed, scenario)
+    }
+
+    pub(crate) fn of_one_cluster(seed: u64, scenario: Arc<Scenario>) -> World {
         let mut ledger = Ledger::default();
         ledger.is_cluster = scenario.cluster;
         ledger.is_tiered = scenario.broker.remote.is_enabled;
@@ -332,6 +348,8 @@ impl World {
             net: Chance::of(seed, Entity::World, Purpose::Net),
             audit: audit::Inbox::default(),
             guests: guests::Guests::default(),
+            guest_conns: BTreeSet::new(),
+            pair: None,
             sockets: command::Sockets::new(),
             net_ops: Vec::new(),
             scenario,
@@ -362,14 +380,15 @@ impl World {
 
     /// The next event happens. False if nothing is to come.
     pub fn step(&mut self) -> Result<bool, Failure> {
-        let lived = self.happen();
+        let lived = if self.pair.is_some() { self.with_pair(Pair::step) } else { self.happen() };
         if let Some(hashes) = &mut self.hashes {
             hashes.push((self.hash.finish(), self.story.as_ref().map_or(0, Vec::len)));
         }
         lived
     }
 
-    fn happen(&mut self) -> Result<bool, Failure> {
+    /// The next event of this cluster.
+    pub(crate) fn happen(&mut self) -> Result<bool, Failure> {
         let Some((at, what)) = self.heap.pop() else { return Ok(false) };
         debug_assert!(at >= self.now, "time goes on");
         self.now = at;
@@ -409,13 +428,18 @@ impl World {
             WorldEvent::Strike { n } => self.strike_due(n),
             WorldEvent::Mend { n } => self.mend(n),
             WorldEvent::Store { number } => self.store_arrival(number)?,
+            WorldEvent::Mirror => unreachable!("the pair has these events"),
         }
         Ok(true)
     }
 
     /// What [`World::step`] would do, and when.
     pub fn next(&self) -> Option<(Nanos, WorldEvent)> {
-        self.heap.peek()
+        let own = self.heap.peek();
+        match self.pair.as_ref().and_then(|pair| pair.next_at()) {
+            Some(at) if own.is_none_or(|(first, _)| at < first) => Some((at, WorldEvent::Mirror)),
+            _ => own,
+        }
     }
 
     /// Steps until `done` says so; an error of `check` if that takes longer than `limit`.
@@ -428,7 +452,7 @@ impl World {
     ) -> Result<(), Failure> {
         let end = self.now.saturating_add(limit);
         while !done(self) {
-            let next = self.heap.peek().map(|(at, _)| at);
+            let next = self.next().map(|(at, _)| at);
             if next.is_none_or(|at| at > end) {
                 let (from, to) = ((end - limit) / 1_000_000, end / 1_000_000);
                 let stuck = self.stuck();
@@ -442,6 +466,9 @@ impl World {
 
     /// All faults end and none begins any more; clients finish what they began and begin nothing new.
     pub fn heal(&mut self) {
+        if self.pair.is_some() {
+            return self.with_pair(Pair::heal);
+        }
         self.stormy = false;
         (0..self.strikes.len()).for_each(|n| self.mend(n as u32));
         for _ in std::mem::take(&mut self.aimed) {

@@ -483,7 +483,11 @@ impl World {
         match (piece, client) {
             _ if !held => Ok(()),
             (Piece::Bytes(bytes), Some(client)) => self.client_receives(client, conn, bytes),
-            (Piece::Bytes(bytes), None) if self.scenario.mirror.is_some() => {
+            (Piece::Bytes(bytes), None) if self.sockets.contains_key(&conn) => {
+                self.sockets.entry(conn).or_default().extend_from_slice(&bytes);
+                Ok(())
+            }
+            (Piece::Bytes(bytes), None) if self.guest_conns.contains(&conn) => {
                 self.guests.arrived.push((conn, Some(bytes)));
                 Ok(())
             }
@@ -501,7 +505,8 @@ impl World {
                 self.links.retire(conn);
                 match client {
                     Some(client) => self.connection_lost(client, conn),
-                    None if self.scenario.mirror.is_some() => {
+                    None if self.sockets.contains_key(&conn) => {}
+                    None if self.guest_conns.contains(&conn) => {
                         self.guests.arrived.push((conn, None))
                     }
                     None => self.audit.lose(),

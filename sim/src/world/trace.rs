@@ -150,6 +150,7 @@ impl World {
             WorldEvent::Strike { n } => (11, n.into(), 0),
             WorldEvent::Mend { n } => (12, n.into(), 0),
             WorldEvent::Store { number } => (16, number, 0),
+            WorldEvent::Mirror => (0, 0, 0),
         };
         self.hash.number(self.now);
         self.hash.number(kind << 56 | b << 40 ^ a);
@@ -215,6 +216,7 @@ impl fmt::Display for WorldEvent {
             WorldEvent::Work { node, .. } => write!(f, "worker of node {node}"),
             WorldEvent::Strike { n } => write!(f, "start of fault {n}"),
             WorldEvent::Store { .. } => write!(f, "object store"),
+            WorldEvent::Mirror => write!(f, "mirror"),
             WorldEvent::Mend { n } => write!(f, "end of fault {n}"),
         }
     }

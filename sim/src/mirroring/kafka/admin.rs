@@ -9,6 +9,7 @@ use bytes::Bytes;
 use sordini_btree::BTreeSet;
 use sordini_wire::api::ApiKey;
 use sordini_wire::error::ErrorCode;
+use sordini_wire::message::describe_cluster::DescribeClusterResponse;
 use sordini_wire::message::{Message, create_acls, create_partitions, create_topics};
 use sordini_wire::message::{delete_acls, describe_acls, describe_client_quotas, describe_configs};
 use sordini_wire::message::{describe_user_scram_credentials as scram, find_coordinator};
@@ -20,10 +21,17 @@ const TOPIC: i8 = 2;
 const WRITE: i8 = 4;
 const DENY: i8 = 2;
 const STATIC_BROKER_CONFIG: i8 = 4;
+/// The bits of all operations on the cluster.
+const ALL_RIGHTS: i32 = i32::MAX;
 
-/// It has no quotas or users.
+/// It has no quotas or users, and restricts nothing on the cluster.
 pub(super) fn empty_response(key: ApiKey, version: i16) -> Bytes {
     match key {
+        ApiKey::DESCRIBE_CLUSTER => {
+            let cluster_authorized_operations = ALL_RIGHTS;
+            DescribeClusterResponse { cluster_authorized_operations, ..Default::default() }
+                .to_bytes(version)
+        }
         ApiKey::DESCRIBE_CLIENT_QUOTAS => {
             describe_client_quotas::DescribeClientQuotasResponse::default().to_bytes(version)
         }
@@ -92,6 +100,10 @@ impl Kafka {
         };
         metadata::MetadataResponse {
             brokers: self.brokers().into_iter().map(|id| broker(id as i32)).collect(),
+            cluster_authorized_operations: match request.include_cluster_authorized_operations {
+                true => ALL_RIGHTS,
+                false => i32::MIN,
+            },
             cluster_id: Some(Str::of("kafka")),
             topics: names.into_iter().map(topic).collect(),
             ..Default::default()
@@ -159,8 +171,11 @@ impl Kafka {
                 let default = config((Str::of(INHERITED.0), Some(Str::of(INHERITED.1))));
                 DescribeConfigsResourceResult { config_source: STATIC_BROKER_CONFIG, ..default }
             });
-            let configs = own.chain(inherited).collect();
+            let keys = asked.configuration_keys.unwrap_or_default();
+            let all = own.chain(inherited);
+            let configs = all.filter(|one| keys.is_empty() || keys.contains(&one.name)).collect();
             DescribeConfigsResult {
+                resource_type: asked.resource_type,
                 resource_name: asked.resource_name,
                 configs,
                 ..Default::default()
@@ -199,7 +214,11 @@ impl Kafka {
             asked.committed_offset,
         );
         let topics = vec![offset_commit::OffsetCommitResponseTopic {
-            partitions: vec![Default::default()],
+            name: topic.clone(),
+            partitions: vec![offset_commit::OffsetCommitResponsePartition {
+                partition_index: asked.partition_index,
+                ..Default::default()
+            }],
             ..Default::default()
         }];
         offset_commit::OffsetCommitResponse { topics, ..Default::default() }

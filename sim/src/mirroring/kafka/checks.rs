@@ -50,7 +50,7 @@ impl Kafka {
     }
 }
 
-pub(in crate::mirroring) fn check(pair: &mut Pair<'_>) -> Result<(), Failure> {
+pub(in crate::mirroring) fn check(pair: &mut Pair) -> Result<(), Failure> {
     if pair.kafka.watch.rejected.values().any(|(count, _)| *count > REJECTED_MAX) {
         let what =
             format!("a node has tried more than {REJECTED_MAX} rejected logins at one broker");
@@ -74,7 +74,7 @@ pub(in crate::mirroring) fn check(pair: &mut Pair<'_>) -> Result<(), Failure> {
 }
 
 /// A single node whose only trouble is a full disk follows the source's log start.
-fn check_start(pair: &mut Pair<'_>) -> Result<(), Failure> {
+fn check_start(pair: &mut Pair) -> Result<(), Failure> {
     let (scenario, story, limit) =
         (&pair.new.scenario, &pair.story, START_INTERVALS * pair.interval_ms() * MS);
     let is_judged = scenario.nodes == 1

@@ -85,12 +85,16 @@ impl Kafka {
         let (error_code, base_offset) =
             appended.map_or_else(|code| (code.0, -1), |offset| (0, offset));
         let partition_responses = vec![produce::PartitionProduceResponse {
+            index: data.index,
             error_code,
             base_offset,
             ..Default::default()
         }];
-        let responses =
-            vec![produce::TopicProduceResponse { partition_responses, ..Default::default() }];
+        let responses = vec![produce::TopicProduceResponse {
+            name: topic.clone(),
+            partition_responses,
+            ..Default::default()
+        }];
         produce::ProduceResponse { responses, ..Default::default() }
     }
 
@@ -165,7 +169,8 @@ impl Kafka {
                                 ..Default::default()
                             }
                         });
-                        data.aborted_transactions = Some(aborted.collect());
+                        data.aborted_transactions =
+                            (request.isolation_level == 1).then(|| aborted.collect());
                     }
                 }
                 partitions.push(data);

@@ -21,7 +21,7 @@ use sordini_wire::primitive::{Reader, Str, Uuid};
 const REFUSED_PREFIX: &str = "m-a.";
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(in crate::mirroring) struct Troubles {
     /// How many further topics the principal sees, without DescribeConfigs on them.
     pub refused_topics: u64,

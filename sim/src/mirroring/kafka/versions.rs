@@ -1,6 +1,6 @@
 //! What the scripted Kafka does differently as an old release or a hosted service.
 //!
-//! Only mirrors meet its old versions and messages. The workload's clients use the newest.
+//! Mirrors and commands meet its old versions, and only mirrors its old messages.
 
 use super::{Kafka, admin};
 use bytes::Bytes;
@@ -16,7 +16,11 @@ const OLD_OFFSETS: i64 = 40;
 
 /// The highest version of each API in Kafka 3.4 and later (as far as mirrors go), Kafka 2.8,
 /// Kafka 2.4, Redpanda and Event Hubs; -1 if it is absent.
-const NEWEST: [(ApiKey, [i16; 5]); 13] = [
+const NEWEST: [(ApiKey, [i16; 5]); 17] = [
+    (ApiKey::PRODUCE, [9, 9, 8, 7, 5]),
+    (ApiKey::INIT_PRODUCER_ID, [4, 4, 2, 3, 1]),
+    (ApiKey::OFFSET_COMMIT, [8, 8, 7, 7, 3]),
+    (ApiKey::DESCRIBE_CLUSTER, [0, 0, -1, -1, -1]),
     (ApiKey::FETCH, [13, 12, 11, 11, 6]),
     (ApiKey::LIST_OFFSETS, [7, 6, 5, 4, 2]),
     (ApiKey::METADATA, [12, 11, 9, 8, 5]),

@@ -25,7 +25,7 @@ const TIERED: [(&str, &str); 2] =
 
 /// The reply or the refusal; none if the outcome is unknown.
 pub(super) async fn command(
-    client: &mut Client<'_, '_>,
+    client: &mut Client<'_>,
     side: Side,
     command: &MirrorCommand,
     password: Option<&'static [u8]>,
@@ -44,7 +44,7 @@ pub(super) async fn command(
     Some(reply)
 }
 
-async fn overview(client: &mut Client<'_, '_>, side: Side) -> Option<MirrorOverview> {
+pub(super) async fn overview(client: &mut Client<'_>, side: Side) -> Option<MirrorOverview> {
     let request = CommandRequest::new(Command::DescribeMirrors, None, TIMEOUT_MS);
     match client.command(side, &request).await? {
         Ok(CommandReply::DescribeMirrors(overview)) => Some(overview),
@@ -52,31 +52,40 @@ async fn overview(client: &mut Client<'_, '_>, side: Side) -> Option<MirrorOverv
     }
 }
 
-pub(super) async fn describe(client: &mut Client<'_, '_>, side: Side) -> Option<MirrorStatus> {
-    overview(client, side).await?.mirrors.pop()
+pub(in crate::mirroring) async fn describe(
+    client: &mut Client<'_>,
+    side: Side,
+    name: &str,
+) -> Option<MirrorStatus> {
+    overview(client, side).await?.mirrors.into_iter().find(|mirror| mirror.name == name)
 }
 
 /// Whether a topic of this cluster is known to be fenced. Kafka's brokers may lag behind this.
-pub(super) async fn is_fenced(client: &mut Client<'_, '_>, side: Side) -> bool {
+pub(super) async fn is_fenced(client: &mut Client<'_>, side: Side) -> bool {
     match client.with(|pair| pair.world(side).is_none().then(|| pair.kafka.is_fenced(pair.now))) {
         Some(is_fenced) => is_fenced,
         None => overview(client, side).await.is_some_and(|overview| !overview.fenced.is_empty()),
     }
 }
 
-fn is_tiered(client: &Client<'_, '_>) -> bool {
-    client.pair().new.scenario.broker.remote.is_enabled
+fn is_tiered(client: &Client<'_>, side: Side) -> bool {
+    client.with(|pair| pair.scenario(side).unwrap_or(&*pair.new.scenario).broker.remote.is_enabled)
 }
 
 /// Creates a topic at the source.
-pub(super) async fn create_topic(client: &mut Client<'_, '_>, name: &'static str, partitions: i32) {
+pub(super) async fn create_topic(client: &mut Client<'_>, name: &'static str, partitions: i32) {
     let mut configs = vec![("retention.ms", "-1"), ("internal.segment.bytes", "1024")];
+    // Either cluster may have drawn small defaults.
+    configs.push(("max.message.bytes", "1000000"));
+    if !client.pair().story.kafka.inherits_configs {
+        configs.push(("retention.bytes", "-1"));
+    }
     if client.pair().history.is_compacted((name, 0)) {
         configs
             .extend([("cleanup.policy", "compact"), ("delete.retention.ms", kafka::TOMBSTONES_MS)]);
         configs.push(("min.cleanable.dirty.ratio", "0.01"));
     }
-    configs.extend(TIERED.into_iter().filter(|_| name == PLAIN && is_tiered(client)));
+    configs.extend(TIERED.into_iter().filter(|_| name == PLAIN && is_tiered(client, Side::Old)));
     let config = |(name, value): (&str, &str)| CreatableTopicConfig {
         name: name.into(),
         value: Some(value.into()),
@@ -101,7 +110,7 @@ pub(super) async fn create_topic(client: &mut Client<'_, '_>, name: &'static str
 }
 
 /// Adds partitions at the source.
-pub(super) async fn grow_topic(client: &mut Client<'_, '_>, name: &'static str, count: i32) {
+pub(super) async fn grow_topic(client: &mut Client<'_>, name: &'static str, count: i32) {
     let topics = vec![CreatePartitionsTopic {
         name: Str::of(name),
         count,
@@ -118,7 +127,7 @@ pub(super) async fn grow_topic(client: &mut Client<'_, '_>, name: &'static str, 
     }
 }
 
-pub(super) async fn delete_topic(client: &mut Client<'_, '_>, side: Side, id: [u8; 16]) {
+pub(super) async fn delete_topic(client: &mut Client<'_>, side: Side, id: [u8; 16]) {
     let topics = vec![DeleteTopicState { name: None, topic_id: Uuid(id), ..Default::default() }];
     let request = DeleteTopicsRequest { topics, timeout_ms: TIMEOUT_MS, ..Default::default() };
     let deleted = client
@@ -130,7 +139,7 @@ pub(super) async fn delete_topic(client: &mut Client<'_, '_>, side: Side, id: [u
 }
 
 /// Tiers the copy of [`PLAIN`], if the scenario has a store. False if that is to be tried again.
-pub(super) async fn tier(client: &mut Client<'_, '_>, side: Side) -> bool {
+pub(super) async fn tier(client: &mut Client<'_>, side: Side) -> bool {
     let config = |(name, value): (&str, &str)| alter::AlterableConfig {
         name: name.into(),
         value: Some(value.into()),
@@ -145,5 +154,5 @@ pub(super) async fn tier(client: &mut Client<'_, '_>, side: Side) -> bool {
     let request =
         alter::IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
     let read = |r: alter::IncrementalAlterConfigsResponse| checked(r.responses[0].error_code, ());
-    !is_tiered(client) || client.call((side, Server::Any), 1, &request, read).await.is_ok()
+    !is_tiered(client, side) || client.call((side, Server::Any), 1, &request, read).await.is_ok()
 }

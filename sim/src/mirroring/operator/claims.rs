@@ -15,12 +15,12 @@ const SLACK_INTERVALS: u64 = 2;
 pub(super) type Sample = (Nanos, BTreeMap<Place, i64>);
 
 /// Whether no fault delays the nodes' messages, whose ages would then be too low.
-pub(super) fn is_calm(pair: &Pair<'_>) -> bool {
-    let scenario = &pair.new.scenario;
-    scenario.faults.is_empty() || pair.now > scenario.span + pair.interval_ms() * MS
+pub(super) fn is_calm(pair: &Pair) -> bool {
+    !pair.has(|scenario| !scenario.faults.is_empty())
+        || pair.healed_at.is_some_and(|at| pair.now > at + pair.interval_ms() * MS)
 }
 
-impl Operator<'_, '_> {
+impl Operator<'_> {
     /// Checks a status that was asked for at this time.
     pub(super) async fn check_claims(
         &mut self,

@@ -16,7 +16,7 @@ fn ensure(is_right: bool, what: impl FnOnce() -> String) -> Result<(), Failure> 
     if is_right { Ok(()) } else { Err(Failure::new("mirror_groups", what())) }
 }
 
-impl Operator<'_, '_> {
+impl Operator<'_> {
     fn set_offset(&mut self, group: &'static str, offset: i64) {
         self.client.pair().kafka.set_offset(group, INPUT, offset);
         self.positions.insert(group, offset);
@@ -43,7 +43,7 @@ impl Operator<'_, '_> {
     }
 
     /// Waits until each group has its true position, or is reported as missing.
-    async fn await_positions(&mut self) -> Result<(), Failure> {
+    pub(super) async fn await_positions(&mut self) -> Result<(), Failure> {
         let mut until = self.after_intervals(COPY_INTERVALS);
         for (group, position) in self.positions.clone() {
             loop {
@@ -114,7 +114,7 @@ impl Operator<'_, '_> {
         self.set_offset("stranded", 0);
     }
 
-    /// After `stop` has succeeded, each group must be right or named.
+    /// The offsets must not be called final before every coordinator was read.
     pub(super) async fn check_final_offsets(&mut self) -> Result<(), Failure> {
         let until = self.after_intervals(1);
         loop {
@@ -125,8 +125,7 @@ impl Operator<'_, '_> {
             self.client.with(|pair| pair.troubles.offline_group.take_if(|_| pair.now > until));
         }
         let offline = self.client.pair().troubles.offline_group;
-        ensure(offline.is_none(), || format!("the offsets are final without {offline:?}"))?;
-        self.await_positions().await
+        ensure(offline.is_none(), || format!("the offsets are final without {offline:?}"))
     }
 
     /// A group has stayed on the old cluster, and has gone on since its offset was copied.

@@ -33,7 +33,7 @@ struct Position {
     side: Side,
 }
 
-pub(super) async fn read(mut client: Client<'_, '_>) -> Result<(), Failure> {
+pub(super) async fn read(mut client: Client<'_>) -> Result<(), Failure> {
     let (mut reader, moves_early) = (Reader::default(), client.below(2) == 0);
     while has_eras(&client) && !client.pair().history.is_over {
         client.sleep(60).await;
@@ -53,7 +53,7 @@ pub(super) async fn read(mut client: Client<'_, '_>) -> Result<(), Failure> {
 }
 
 impl Reader {
-    async fn poll(&mut self, client: &mut Client<'_, '_>) -> Result<(), String> {
+    async fn poll(&mut self, client: &mut Client<'_>) -> Result<(), String> {
         let side = self.side;
         let is_kafka = side == Side::Old && client.pair().old.is_none();
         let Ok(epoch) = leader_epoch(client, side).await else { return Ok(()) };
@@ -109,7 +109,7 @@ impl Reader {
 }
 
 /// Where a forced cut-over has ended the copy. The operator may learn that after the clients.
-async fn forced_end(client: &Client<'_, '_>) -> Option<i64> {
+async fn forced_end(client: &Client<'_>) -> Option<i64> {
     while client.with(|pair| pair.calls.is_source_lost && pair.history.forced.is_empty()) {
         client.sleep(20).await;
     }
@@ -117,7 +117,7 @@ async fn forced_end(client: &Client<'_, '_>) -> Option<i64> {
 }
 
 /// A leader whose epoch is below the other cluster's must not have taken the writes over.
-async fn check_stale(client: &mut Client<'_, '_>, side: Side, epoch: i32) -> Result<(), String> {
+async fn check_stale(client: &mut Client<'_>, side: Side, epoch: i32) -> Result<(), String> {
     let written = client.with(|pair| {
         let history = &pair.history;
         let acknowledged = history.sent.iter().filter(|sent| sent.to == CONSUMED);
@@ -134,7 +134,7 @@ async fn check_stale(client: &mut Client<'_, '_>, side: Side, epoch: i32) -> Res
     }
 }
 
-async fn leader_epoch(client: &mut Client<'_, '_>, side: Side) -> Result<i32, ErrorCode> {
+async fn leader_epoch(client: &mut Client<'_>, side: Side) -> Result<i32, ErrorCode> {
     let request = MetadataRequest { topics: None, ..Default::default() };
     let read = |response: MetadataResponse| {
         let topics = response.topics.iter().filter(|t| t.name.as_deref() == Some(CONSUMED.0));
@@ -146,7 +146,7 @@ async fn leader_epoch(client: &mut Client<'_, '_>, side: Side) -> Result<i32, Er
 }
 
 async fn end_of(
-    client: &mut Client<'_, '_>,
+    client: &mut Client<'_>,
     side: Side,
     current_leader_epoch: i32,
     leader_epoch: i32,

@@ -251,7 +251,7 @@ impl Probe<'_> {
         let topics =
             self.world.informed(self.majority).into_iter().flat_map(|n| n.metadata().topics());
         let mut all: Vec<(String, i32)> = topics
-            .filter(|topic| !topic.internal())
+            .filter(|topic| !topic.internal() && !self.world.may_be_read_only(&topic.name))
             .flat_map(|t| (0..t.partitions.len() as i32).map(|index| (t.name.to_string(), index)))
             .collect();
         let count = all.len().min(PARTITIONS_MAX);
