@@ -67,7 +67,7 @@ pub fn run(args: &MoveArgs) -> Result<()> {
     let starts = session.cluster.with_retries(session.timeout, |c| local_starts(c, &missing))?;
     let missing: Vec<Missing> = missing.into_iter().map(|range| place(range, &starts)).collect();
     let lost: u64 = missing.iter().map(|one| one.resume - one.range.from).sum();
-    session.say(&preview(chunks, &missing, keeps_points))?;
+    session.say(&preview(chunks, &missing, keeps_points, !warning.is_empty()))?;
     if !warning.is_empty() {
         eprintln!("sordini: warning: {warning}");
     }
@@ -129,7 +129,7 @@ fn as_json(Missing { range, resume, has_leader }: &Missing) -> Value {
             "bytes": range.bytes, "max_timestamp": range.max_timestamp })
 }
 
-fn preview(chunks: u64, missing: &[Missing], keeps_points: bool) -> String {
+fn preview(chunks: u64, missing: &[Missing], keeps_points: bool, has_warning: bool) -> String {
     let span = |from: u64, to: u64| match from < to {
         true => format!("{from} to {}", to - 1),
         false => "-".to_owned(),
@@ -149,6 +149,7 @@ fn preview(chunks: u64, missing: &[Missing], keeps_points: bool) -> String {
     let headings = ["partition", "missing", "newest record", "offsets lost", "uploaded again"];
     let mut text = match (chunks, missing.len()) {
         (0, _) => "the cluster has no tiered records\n".to_owned(),
+        (_, 0) if has_warning => "the move gives up no records\n".to_owned(),
         (_, 0) => format!("this store has the cluster's {}\n", count(chunks, "chunk")),
         _ => table(&headings, &rows),
     };

@@ -92,6 +92,8 @@ pub fn run(args: &SkipArgs) -> Result<()> {
         if !args.confirm.to(&format!("give up the records at {offsets} for good{except}"))? {
             return Ok(false);
         }
+        // This has the controller read the chunk again, if the question was open for long.
+        session.run(command(None))?;
         ensure!(
             args.force || find_loss(&mut session, &key)?.is_some(),
             "the chunk is no longer reported as lost, so nothing was changed. Check `sordini store \

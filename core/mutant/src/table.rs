@@ -1325,6 +1325,26 @@ pub const MUTANTS: &[Mutant] = &[
         change: "an OffsetFetch response for a single group counts as empty",
         known_from: "KIP-709",
     },
+    Mutant {
+        id: "J01",
+        change: "segments are deleted after a read of their chunks' footers only",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "J02",
+        change: "a move gives up a merged chunk whose parts exist",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "J03",
+        change: "the controller is not told of a chunk that a client cannot read",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "J04",
+        change: "a backup repeats its whole cut when one leader has moved",
+        known_from: "Sordini 9c382412",
+    },
 ];
 
 impl Mutant {

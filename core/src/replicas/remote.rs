@@ -45,17 +45,20 @@ impl Replicas {
     }
 
     /// A request for a client's read has completed.
+    /// Returns whether its readers get an error.
     pub(crate) fn on_remote_read(
         &mut self,
         waits: &mut Waits,
         now: Mono,
         part: Part,
         result: StoreResult,
-    ) {
+    ) -> bool {
         let may_lag = mutant!(E03, self.partitions.is_clustered(), false);
         let Replicas { remote_cache: cache, store_tasks: tasks, .. } = self;
         let failure = cache.on_read(tasks, waits, now, part, result, may_lag);
-        failure.into_iter().for_each(|failure| self.read_warnings.note(failure, &self.health));
+        let Some(failure) = failure else { return false };
+        self.read_warnings.note(failure, &self.health);
+        true
     }
 
     /// End of a turn, after its last read: sends the requests to the store.

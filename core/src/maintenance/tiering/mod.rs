@@ -232,7 +232,9 @@ impl Tiering {
                     self.salvage.on_missing(replicas, cx, part.log, part.chunk);
                 }
                 let now = cx.now();
-                replicas.on_remote_read(cx.waits, now, part, result);
+                if replicas.on_remote_read(cx.waits, now, part, result) {
+                    self.report_unreadable(replicas, cx, part.log, part.chunk);
+                }
             }
         }
     }

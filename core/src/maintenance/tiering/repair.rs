@@ -1,5 +1,5 @@
 //! A leader's part in repairs: it uploads a lost chunk or a gap again while it has the records, and
-//! reads the footer of each chunk once more before it lets them go.
+//! reads each chunk back in full before it lets them go.
 //! Only a successful read releases segments; after any other result they stay.
 
 use super::scrub::{Check, Finding, Object, Part};
@@ -19,6 +19,10 @@ use sordini_mutant::mutant;
 
 /// The most reads in flight.
 const READS_MAX: usize = 16;
+/// No further read begins while they have so many times the size of the largest chunk.
+const FULL_READS_MAX: u64 = 2;
+/// The most unreadable chunks that the controller is told of, and in which time, ms.
+const REPORTS_MAX: (usize, u64) = (4, 1000);
 /// How long a successful read counts, ms.
 const FOUND_MS: u64 = 60_000;
 
@@ -35,8 +39,10 @@ pub(super) struct Rechecks {
     waiting: BTreeSet<LogId>,
     /// The checks that have ended with an error, and are repeated.
     failed: BTreeMap<LogId, Check>,
-    /// The chunks that the controller has reported as lost. An intact footer does not clear them.
+    /// The chunks that the controller has reported as lost. An earlier read does not clear them.
     reported: BTreeSet<(LogId, ChunkName)>,
+    /// The chunks that this node has recently reported to the controller, and when.
+    told: BTreeMap<ChunkName, Mono>,
     warning: Warning,
 }
 
@@ -108,12 +114,14 @@ impl Tiering {
             return Some(wanted);
         };
         if !is_repairing && !own.reading.contains_key(&log) {
-            if own.reading.len() < READS_MAX {
-                let is_reported = own.reported.contains(&(log, chunk.name));
-                let part = if is_reported { Part::Whole } else { Part::Summary };
+            let bytes: u64 = own.reading.values().map(|check| check.object.size()).sum();
+            if own.reading.len() < READS_MAX
+                && bytes < FULL_READS_MAX * cx.local.limits.chunk_bytes_max
+            {
+                let part = mutant!(J01, Part::Whole, Part::Summary);
                 let new = Check::new(Object::Chunk(place, chunk), part);
                 let failed = own.failed.remove(&log).filter(|old| old.object == new.object);
-                own.read(replicas, log, Check { part, ..failed.unwrap_or(new) });
+                own.read(replicas, log, failed.unwrap_or(new));
             } else {
                 own.waiting.insert(log);
             }
@@ -121,7 +129,29 @@ impl Tiering {
         last_segment_end(replicas, log, found.min(wanted))
     }
 
-    /// The read of a footer has completed.
+    /// A client cannot read a chunk. The controller's scrub might take months to come across it.
+    pub(super) fn report_unreadable(
+        &mut self,
+        replicas: &Replicas,
+        cx: &Context<'_, '_>,
+        log: LogId,
+        name: ChunkName,
+    ) {
+        let (told, now) = (&mut self.rechecks.told, cx.now());
+        told.retain(|_, at| now < at.after_ms(REPORTS_MAX.1));
+        if let Some(controller) = replicas.leader_node(cx.local, LogId::METADATA)
+            && replicas.metadata.feature_level() >= FeatureLevel::STORE_REPAIR
+            && cx.local.config.remote.is_writable()
+            && told.len() < mutant!(J03, REPORTS_MAX.0, 0)
+            && !told.contains_key(&name)
+        {
+            told.insert(name, now);
+            let body = CutBody::Unrepairable(name);
+            self.cuts.send(controller, CutMessage { cut: 0, serial: 0, log, body });
+        }
+    }
+
+    /// The read of a chunk has completed.
     pub(super) fn on_recheck(
         &mut self,
         replicas: &mut Replicas,
@@ -157,9 +187,7 @@ impl Tiering {
                 own.repairing.insert(log);
             }
             Finding::Intact(_) => {
-                if check.is_whole() {
-                    own.reported.remove(&(log, chunk.name));
-                }
+                own.reported.remove(&(log, chunk.name));
                 own.found.insert(log, (chunk.next, cx.now()));
             }
         }

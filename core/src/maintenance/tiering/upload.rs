@@ -183,6 +183,8 @@ impl Uploads {
             if mutant!(D02, reading.lost.is_none(), false) {
                 let room = cx.local.limits.chunk_bytes_max.saturating_sub(reading.builder.bytes());
                 reading.reader.fit_into(room);
+            } else if reading.lost.is_some() {
+                reading.reader.fit_into(bytes.abs_diff(reading.builder.bytes()));
             }
             let ticket = Ticket::Upload(log);
             let piece = replicas.cold_reads().read_next(cx.turn, &mut reading.reader, ticket);
@@ -237,11 +239,16 @@ impl Uploads {
         result: StoreResult,
     ) {
         let (mut update, failure) = match self.active.remove(&log) {
-            Some((Stage::Store(update), _)) => match update.change {
+            Some((Stage::Store(update), bytes)) => match update.change {
                 Change::Replace { chunk } if result.is_ok() => {
-                    let check = Check::new(Object::Chunk(update.place, chunk), Part::Summary);
+                    // The sweeper verifies a merged chunk in full before it deletes the parts.
+                    let is_repair =
+                        replicas.partitions.get(&log).is_some_and(|p| p.start() < chunk.next);
+                    let (part, bytes) =
+                        if is_repair { (Part::Whole, bytes) } else { (Part::Summary, 0) };
+                    let check = Check::new(Object::Chunk(update.place, chunk), part);
                     replicas.store_tasks.submit(check.request(), Purpose::Readback(log));
-                    self.active.insert(log, (Stage::Readback(update, Box::new(check)), 0));
+                    self.active.insert(log, (Stage::Readback(update, Box::new(check)), bytes));
                     return;
                 }
                 _ => (update, result.err().map(|error| error.detail)),
@@ -378,7 +385,15 @@ fn begin(
         writers: manifest.markers.iter().map(|m| (m.producer_id, *m)).collect(),
     };
     reading.reader.skip_to(base);
-    let bytes = old.filter(|old| !old.is_gap()).map_or(extent.bytes, |old| old.bytes);
+    let bytes = match old {
+        // A gap has no size, so its records are taken to have the segment's mean.
+        Some(old) if old.is_gap() => {
+            let segment = replicas.storage().segments(log).iter().find(|s| s.next > base)?;
+            let mean = segment.bytes.div_ceil((segment.next.0 - segment.base.0).max(1));
+            mean.saturating_mul(until.0 - base.0)
+        }
+        old => old.map_or(extent.bytes, |old| old.bytes),
+    };
     let bytes = bytes.min(cx.local.limits.chunk_bytes_max);
     (base < until).then(|| (Stage::Ready(Box::new(reading)), bytes))
 }

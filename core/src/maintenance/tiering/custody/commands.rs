@@ -121,7 +121,8 @@ impl Custody {
     pub(in crate::maintenance::tiering) fn take_losses(&mut self) -> Vec<(Check, Damage)> {
         match self.job.as_mut().map(|job| &mut job.task) {
             Some(Task::Clean(task)) => std::mem::take(&mut task.losses),
-            _ => Vec::new(),
+            Some(Task::Move(task)) => task.take_losses(),
+            None => Vec::new(),
         }
     }
 

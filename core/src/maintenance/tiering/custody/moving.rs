@@ -4,10 +4,14 @@
 //! Otherwise the cluster commits a new claim, which no store has yet, then takes the missing chunks
 //! out of its manifests, and writes the claim last. So no node uploads or deletes in between, an
 //! interrupted move can be repeated, and nothing in any store counts as garbage because of it.
+//!
+//! A missing chunk stays listed if older chunks have some of its records, as the parts of a merge
+//! do. It is then an ordinary loss, which the controller rebuilds or `sordini store skip` patches.
 
 use super::job::Next;
 use super::owner::{get, is_later, is_sordinis, list};
 use crate::base::store_status::{ChunkRange, StoreReply};
+use crate::maintenance::tiering::scrub::{Check, Damage, Object, Part};
 use crate::metadata::remote::{CHUNK_PREFIX, CUT_PREFIX, OWNER_PREFIX, claim_number};
 use crate::metadata::remote::{Chunk, ChunkId, ChunkName, CustodyChange, CutHeader, CutId};
 use crate::metadata::remote::{Heartbeat, Owner};
@@ -15,6 +19,7 @@ use crate::metadata::{Metadata, PartitionId};
 use crate::seam::store::StoreRequest;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::Offset;
+use sordini_mutant::mutant;
 
 /// The most records that are proposed at a time.
 const PROPOSALS_MAX: usize = 100;
@@ -42,6 +47,10 @@ pub(super) struct Move {
     has_point: bool,
     /// The chunks of the manifests that the store has.
     present: BTreeSet<ChunkId>,
+    /// Those within which an older, unlisted chunk begins.
+    with_parts: BTreeSet<ChunkId>,
+    /// The missing ones among them, until the scrub takes them.
+    salvageable: Vec<Object>,
     /// The end of each manifest when the plan was made.
     ends: BTreeMap<PartitionId, Offset>,
     missing: Vec<(PartitionId, ChunkRange)>,
@@ -84,6 +93,23 @@ impl Move {
         let is_own = chunk.or_else(|| ChunkName::parse_tail(key)).is_some_and(is_signed);
         self.is_related |= is_own || listed.is_some();
         self.present.extend(listed);
+        let unlisted = chunk.filter(|_| mutant!(J02, listed.is_none(), false));
+        // The last chunk is never merged.
+        if let Some((place, part)) = unlisted
+            && let Some([merged, _, ..]) =
+                metadata.manifest(place).map(|m| m.chunks_from(part.base))
+            && merged.name.base <= part.base
+            && (part.owner, part.seen) < (merged.name.owner, merged.name.seen)
+        {
+            self.with_parts.insert((place, merged.name));
+        }
+    }
+
+    /// The missing chunks that stay listed, once the move is committed.
+    pub fn take_losses(&mut self) -> Vec<(Check, Damage)> {
+        let is_committed = matches!(self.stage, Stage::Writing | Stage::Verifying);
+        let objects = self.salvageable.extract_if(.., |_| is_committed);
+        objects.map(|object| (Check::confirming(object, Part::Summary), Damage::Missing)).collect()
     }
 
     pub fn on_object(&mut self, metadata: &Metadata, key: &str, bytes: &[u8]) {
@@ -185,13 +211,18 @@ impl Move {
         let mut chunks = 0;
         for (place, manifest) in metadata.manifests() {
             chunks += manifest.objects().count() as u64;
-            let is_missing = |c: &Chunk| !c.is_gap() && !self.present.contains(&(place, c.name));
+            let is_absent = |c: &Chunk| !c.is_gap() && !self.present.contains(&(place, c.name));
+            let has_parts = |c: &Chunk| self.with_parts.contains(&(place, c.name));
+            let salvageable = manifest.objects().filter(|c| is_absent(c) && has_parts(c));
+            self.salvageable.extend(salvageable.map(|chunk| Object::Chunk(place, *chunk)));
+            let is_missing = |c: &Chunk| is_absent(c) && !has_parts(c);
             let runs = manifest.chunks.chunk_by(|a, b| is_missing(a) == is_missing(b));
             let runs = runs.filter(|run| is_missing(&run[0]));
             self.missing.extend(runs.map(|run| (place, describe(metadata, place, run))));
         }
         let is_behind = self.heartbeat.is_some_and(|cut| is_later(metadata, cut));
         let keeps_points = self.missing.is_empty()
+            && self.salvageable.is_empty()
             && self.has_point
             && !is_behind
             && self.highest.0 <= self.claim.number;
@@ -199,7 +230,14 @@ impl Move {
             self.claim = self.claim.claim(self.claim.number.max(self.highest.0) + 1, self.url);
         }
         let missing = self.missing.iter().map(|(_, range)| range.clone()).collect();
-        let warning = if is_behind { BEHIND.into() } else { String::new() };
+        let mut warnings = Vec::from_iter(is_behind.then(|| BEHIND.to_owned()));
+        if let count @ 1.. = self.salvageable.len() {
+            warnings.push(format!(
+                "older chunks have records of missing ones ({count}), which are not given up. The \
+                 controller rebuilds what it can, and `sordini store status` shows the rest"
+            ));
+        }
+        let warning = warnings.join("; ");
         Ok(StoreReply::Move { job, chunks, missing, keeps_points, warning })
     }
 

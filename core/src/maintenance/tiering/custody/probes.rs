@@ -270,7 +270,8 @@ impl Peer {
 /// The keys that a stale copy is most likely to lack, the newest last.
 fn newest_objects(metadata: &Metadata) -> Vec<String> {
     let last = metadata.manifests().filter_map(|(place, manifest)| {
-        let name = manifest.chunks.iter().rfind(|chunk| !chunk.is_gap())?.name;
+        // Before a gap, a move may have kept a missing chunk for the sake of its parts.
+        let name = manifest.chunks.last().filter(|chunk| !chunk.is_gap())?.name;
         Some(((name.owner, name.seen), place, name))
     });
     let mut last: Vec<_> = last.collect();

@@ -10,7 +10,7 @@ use super::{Index, finding};
 use crate::base::store_status::{Finding, FindingKind};
 use crate::context::Context;
 use crate::maintenance::tiering::salvage::Salvage;
-use crate::maintenance::tiering::scrub::{Check, Damage, Object, Scrub, View};
+use crate::maintenance::tiering::scrub::{Check, Damage, Object, Part, Scrub, View};
 use crate::maintenance::tiering::{Output, PROPOSE_AGAIN_MS, Warning};
 use crate::metadata::remote::{Chunk, ChunkName, CutHeader, CutId, Heartbeat, KeptCuts, Owner};
 use crate::metadata::{Metadata, MetadataRecord, PartitionId};
@@ -178,6 +178,11 @@ impl Schedule {
         if let CutBody::Unrepairable(name) = response.body {
             let view = View { metadata: &replicas.metadata, index: None };
             self.scrub.losses.on_unrepairable(view, cx, name);
+            // A node also sends this unasked, when a client's read has failed.
+            let mut all = replicas.metadata.manifests();
+            if let Some(chunk) = all.find_map(|(at, m)| Some(Object::Chunk(at, *m.object(name)?))) {
+                self.scrub.suspect(Check::new(chunk, Part::Whole));
+            }
         } else if let Some(attempt) = self.attempt.as_mut().filter(|a| a.id.number == response.cut)
         {
             let earlier = earlier(&self.catalog, &self.scrub, attempt);

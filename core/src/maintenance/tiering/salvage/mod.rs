@@ -23,6 +23,8 @@ use sordini_log::{LogId, Mono, Offset};
 
 /// The result of a search counts for so many task intervals, and for at least so many ms.
 const VALID: (u64, u64) = (10, 2000);
+/// A skip needs a failed read that is at most so old, ms.
+const CHECKED_MS: u64 = 2000;
 
 /// The searches of a node, one at a time.
 #[derive(Clone, Debug, Default)]
@@ -215,6 +217,17 @@ impl Tiering {
         let is_lost = schedule.is_some_and(|own| own.scrub.losses.has(Object::Chunk(place, chunk)));
         let is_checked =
             schedule.is_some_and(|own| own.scrub.is_checking(Object::Chunk(place, chunk)));
+        // The object may have been put back, and the scrub checks only one loss in a round.
+        let key = chunk.name.key(place);
+        let checked_at = schedule.and_then(|own| own.scrub.losses.checked_at(&key));
+        if checked_at.is_some_and(|at| now.ms_since(at) > CHECKED_MS)
+            && self.owns_store(replicas, now)
+        {
+            if let Some(scrub) = self.cuts.scrub_mut().filter(|_| !is_checked) {
+                scrub.recheck(&key);
+            }
+            return Remains::Unknown;
+        }
         match self.salvage.outcomes.get(&(place, chunk.name)).filter(|old| now < old.valid_until) {
             Some(outcome) if outcome.is_rebuilt && !is_lost => Remains::Rebuilt,
             Some(outcome) if outcome.is_rebuilt && is_checked => Remains::Unknown,

@@ -11,6 +11,7 @@ use crate::metadata::remote::{ChunkId, ChunkName};
 use crate::peers::frame::{CutBody, CutMessage};
 use crate::replicas::Replicas;
 use sordini_btree::BTreeMap;
+use sordini_log::Mono;
 use std::ops::Bound::{Excluded, Unbounded};
 
 /// See the module.
@@ -29,6 +30,8 @@ struct Loss {
     check: Check,
     damage: Damage,
     is_unrepairable: bool,
+    /// When a check last failed.
+    checked_at: Mono,
 }
 
 impl Losses {
@@ -38,6 +41,11 @@ impl Losses {
 
     pub fn has_key(&self, key: &str) -> bool {
         self.by_key.contains_key(key)
+    }
+
+    /// When a lost object was last found to be lost.
+    pub fn checked_at(&self, key: &str) -> Option<Mono> {
+        self.by_key.get(key).map(|loss| loss.checked_at)
     }
 
     /// The check that has found an object lost. No other can clear the loss.
@@ -91,10 +99,13 @@ impl Losses {
         check: Check,
         damage: Damage,
     ) -> bool {
-        if self.has(check.object) || !check.object.is_needed(view) {
+        if let Some(known) = self.by_key.get_mut(&check.object.key()) {
+            known.checked_at = cx.now();
+            return false;
+        } else if !check.object.is_needed(view) {
             return false;
         }
-        let loss = Loss { check, damage, is_unrepairable: false };
+        let loss = Loss { check, damage, is_unrepairable: false, checked_at: cx.now() };
         let warning = &mut self.warnings[usize::from(matches!(check.object, Object::Chunk(..)))];
         warning.report(cx.turn, &loss.describe(view));
         self.by_key.insert(check.object.key(), loss);
