@@ -304,6 +304,24 @@ fn the_registry_and_the_proxy_serve_copies_and_say_why_they_take_no_writes() {
 }
 
 #[test]
+fn a_backup_of_copies_with_transactions_is_incomplete() {
+    let dir = scratch();
+    let (old, new) = pair(dir.path(), [&[], &[]]);
+    let (mut cluster, transaction) = old.open_transaction("orders");
+    transaction.commit(&mut cluster).expect("it commits");
+    until("the commit is copied", || new.records("orders").len() == 11);
+    let (data, address) = (path(dir.path(), "new"), new.broker.addr.to_string());
+    for (name, from) in [("files", ["--data", &data]), ("network", ["--broker", &address])] {
+        let backup = path(dir.path(), name);
+        // A repetition copies nothing, and is no more complete.
+        for (option, code) in [(None, 3), (None, 3), (Some("--allow-torn"), 0)] {
+            let out = sordini(["backup", &backup].into_iter().chain(from).chain(option), "");
+            assert_eq!(out.status.code(), Some(code), "{name}: {}", text(&out.stderr));
+        }
+    }
+}
+
+#[test]
 fn a_restore_drops_the_mirror_and_aborts_its_open_transactions() {
     let dir = scratch();
     let (old, new) = pair(dir.path(), [&[], &[]]);

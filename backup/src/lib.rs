@@ -17,6 +17,7 @@
 
 #![warn(missing_docs)]
 
+mod blocked;
 mod bucket;
 pub mod cluster;
 pub mod disk;
@@ -30,6 +31,7 @@ pub mod single;
 mod text;
 mod workers;
 
+pub use blocked::{Blocked, Remedy};
 pub use host::Host;
 
 /// The file that has a data directory's format.

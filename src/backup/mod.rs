@@ -32,6 +32,9 @@ pub struct BackupArgs {
     #[arg(long, short, value_name = "DIR", default_value = "sordini-data")]
     #[arg(conflicts_with_all = ["broker", "command_config", "properties"])]
     data: PathBuf,
+    /// Exit with 0 although a mirror's copies may have only parts of transactions
+    #[arg(long)]
+    allow_torn: bool,
     #[command(flatten)]
     cluster: BrokerArg,
 }
@@ -41,12 +44,12 @@ pub fn run(args: &BackupArgs) -> Result<()> {
     let (began, dir) = (Instant::now(), &args.dir);
     private::restrict_umask();
     let mut missing = Vec::new();
-    let (partitions, new_bytes) = if args.cluster.is_given() {
+    let (partitions, new_bytes, torn) = if args.cluster.is_given() {
         let outcome = cluster::run(dir, &args.cluster)?;
         missing.extend(outcome.shortfall());
         let report = outcome.report;
         report.omissions.iter().for_each(|what| eprintln!("sordini: {}", visible(what)));
-        (report.partitions, report.new_bytes)
+        (report.partitions, report.new_bytes, outcome.torn)
     } else {
         let report = sordini_backup::single::run(&System::default(), &args.data, dir)?;
         // Earlier versions left files readable by everyone, and those are not written again. Some
@@ -54,8 +57,16 @@ pub fn run(args: &BackupArgs) -> Result<()> {
         if let Err(error) = private::restrict(&report.paths) {
             eprintln!("sordini: other users may be able to read {}: {error}", dir.display());
         }
-        (report.partitions, report.new_bytes)
+        let torn = sordini_backup::single::torn_copies(&System::default(), dir)?;
+        (report.partitions, report.new_bytes, torn)
     };
+    if let Some(first) = torn.first().filter(|_| !args.allow_torn) {
+        missing.push(format!(
+            "a mirror copies each partition at its own pace, so the backup may have only parts of \
+             the transactions in {}, such as {first}. Back up the source, or add --allow-torn",
+            count(torn.len() as u64, "topic")
+        ));
+    }
     let printed = print(&format!(
         "{} ({} new) in {}, {:.1} s\n",
         count(partitions, "partition"),

@@ -50,6 +50,8 @@ pub struct Copy {
     pub is_confirmed: bool,
     /// Bytes that were written.
     pub written: u64,
+    /// Whether this run has copied a marker, or continues a backup that ends with a transaction.
+    pub has_transactions: bool,
     /// Set when the leader has rejected the epoch of the last batch. After a compaction that can
     /// happen to a correct copy too, so it is not asked again.
     has_diverged: bool,
@@ -145,6 +147,7 @@ impl Copy {
         // A full response has no room for it; the next request asks again.
         let Some(placed) = walk(records).next().transpose()? else { return Ok(()) };
         self.is_unproven = false;
+        self.has_transactions |= placed.batch.attributes().transactional();
         if Fingerprint::of(&placed.batch) != self.log.last_batch {
             self.reset();
         }
@@ -179,6 +182,8 @@ impl Copy {
                     kept.map_or((position, base), |(from, first, _, _)| (from, first));
                 kept = Some((from, first, after, next));
                 self.log.last_batch = Fingerprint::of(&batch);
+                self.has_transactions |=
+                    batch.attributes().control() && batch.attributes().transactional();
             }
             end = next;
         }

@@ -6,7 +6,7 @@
 //!   within the ends, as have the transactions that it read from. All others can be aborted.
 //!
 //! The coordinators hold commits for that time. If one got through anyway, or a coordinator has
-//! moved, the attempt is repeated.
+//! moved, the attempt is repeated. Any other partition that moves is asked again by itself.
 
 use super::manifest::Snapshot;
 use super::nodes::{Leaders, Nodes, Offsets, again};
@@ -39,9 +39,9 @@ pub struct Cut {
 /// One attempt.
 pub fn take(nodes: &mut Nodes<'_>) -> Result<Cut> {
     let before = nodes.snapshot()?.metadata;
-    let leaders = nodes.all_leaders(&before)?;
+    let mut leaders = nodes.all_leaders(&before)?;
     // This also shows that all leaders respond, before any commit has to wait for them.
-    let starts = nodes.offsets(&leaders, EARLIEST, |_| true)?;
+    let starts = nodes.offsets(&before, &mut leaders, EARLIEST, |_| true)?;
     let coordinators = leaders.iter().filter(|(_, (topic, _))| **topic == *TRANSACTION_TOPIC);
     let coordinators: BTreeSet<i32> = coordinators.map(|(_, (_, leader))| *leader).collect();
     let paused = drain(nodes, &coordinators).and_then(|quiet| {
@@ -91,8 +91,9 @@ fn read_ends(
     if shape(&snapshot.metadata) != shape(before) {
         leaders = nodes.all_leaders(&snapshot.metadata)?;
     }
-    let mut ends = nodes.offsets(&leaders, LATEST, |topic| topic == OFFSETS_TOPIC)?;
-    ends.extend(nodes.offsets(&leaders, LATEST, |topic| topic != OFFSETS_TOPIC)?);
+    let metadata = &snapshot.metadata;
+    let mut ends = nodes.offsets(metadata, &mut leaders, LATEST, |topic| topic == OFFSETS_TOPIC)?;
+    ends.extend(nodes.offsets(metadata, &mut leaders, LATEST, |topic| topic != OFFSETS_TOPIC)?);
     Ok((snapshot, ends))
 }
 

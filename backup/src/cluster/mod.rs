@@ -30,7 +30,7 @@ use sordini_wire::message::fetch::{FetchRequest, FetchResponse};
 use sordini_wire::message::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use sordini_wire::message::metadata::MetadataResponse;
 use sordini_wire::primitive::Str;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
@@ -86,6 +86,8 @@ pub struct Outcome {
     pub report: Report,
     /// The offsets, by partition name, that the cluster deleted before the copy was complete.
     pub missing: BTreeMap<String, Range<u64>>,
+    /// A mirror's copies that have transactions, of which other partitions may lack parts.
+    pub torn: BTreeSet<String>,
 }
 
 impl Outcome {
@@ -179,6 +181,10 @@ pub fn back_up(
     })?;
     let new_bytes = copies.values().map(|copy| copy.written).sum();
     let missing = missing_offsets(&copies, &cut);
+    let mirrors = cut.snapshot.metadata.mirrors();
+    let torn =
+        copies.iter().filter(|((id, _), copy)| copy.has_transactions && mirrors.is_copy(*id));
+    let torn = BTreeSet::from_iter(torn.map(|(_, copy)| copy.log.topic.clone()));
     manifest.logs = copies.into_values().map(|copy| copy.log).collect();
     (manifest.cluster_id, manifest.taken_ms) = (nodes.id, cut.taken_ms);
     manifest.commit(disk, dir, &cut.snapshot)?;
@@ -188,7 +194,7 @@ pub fn back_up(
     }
     let partitions = manifest.logs.len() as u64;
     let report = Report { partitions, new_bytes, omissions: cut.snapshot.omissions() };
-    Ok(Outcome { report, missing })
+    Ok(Outcome { report, missing, torn })
 }
 
 /// The offsets that the partitions had at the cut, and that their copies begin after.

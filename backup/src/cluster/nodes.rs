@@ -6,6 +6,7 @@ use crate::host::Host;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use sordini_core::api::fetch::backup::{self, Coordinator};
 use sordini_core::metadata::{Metadata, TopicId};
+use sordini_mutant::mutant;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::fetch::{FetchRequest, FetchResponse, PartitionData};
 use sordini_wire::message::list_offsets::{
@@ -17,6 +18,10 @@ use std::time::Duration;
 
 /// The pause before a retry.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// How long a lookup of offsets follows leaders that move, and its pause between two rounds. Both
+/// lookups of end offsets must fit into one pause of commits.
+const MOVE_TIMEOUT: Duration = Duration::from_secs(1);
+const MOVE_POLL: Duration = Duration::from_millis(20);
 
 /// A topic and a partition index.
 pub type Key = (TopicId, u32);
@@ -160,13 +165,12 @@ impl<'a> Nodes<'a> {
         Ok(leaders)
     }
 
-    /// The leaders of exactly these partitions, if each has one.
+    /// The leaders of exactly these partitions.
     pub fn all_leaders(&mut self, metadata: &Metadata) -> Result<Leaders> {
         let (mut found, mut leaders) = (self.leaders(metadata)?, Leaders::new());
         for topic in metadata.topics() {
             for index in 0..topic.partitions.len() as u32 {
-                let Some(leader) = found.remove(&(topic.id, index)).filter(|(_, id)| *id >= 0)
-                else {
+                let Some(leader) = found.remove(&(topic.id, index)) else {
                     return Err(leaderless(&topic.name, index));
                 };
                 leaders.insert((topic.id, index), leader);
@@ -176,15 +180,48 @@ impl<'a> Nodes<'a> {
     }
 
     /// The offset for a special timestamp and its leader epoch, in the topics that are `wanted`.
+    /// Only the partitions whose leaders have moved are asked again; `leaders` follows them.
     pub fn offsets(
         &mut self,
-        leaders: &Leaders,
+        metadata: &Metadata,
+        leaders: &mut Leaders,
         timestamp: i64,
         wanted: impl Fn(&str) -> bool,
     ) -> Result<Offsets> {
+        let (mut found, mut deadline) = (Offsets::new(), None);
+        loop {
+            let mut open = leaders.clone();
+            open.retain(|key, (name, _)| wanted(name) && !found.contains_key(key));
+            let Some(error) = self.ask_offsets(&open, timestamp, &mut found)? else {
+                return Ok(found);
+            };
+            let now = self.host.elapsed();
+            if now >= *deadline.get_or_insert(mutant!(J04, now + MOVE_TIMEOUT, now)) {
+                return Err(error);
+            }
+            self.host.sleep(MOVE_POLL);
+            for (key, current) in self.all_leaders(metadata)? {
+                if current.1 >= 0 {
+                    leaders.entry(key).and_modify(|known| *known = current);
+                }
+            }
+        }
+    }
+
+    /// One round of that. Returns the transient error of a partition that is still open.
+    fn ask_offsets(
+        &mut self,
+        leaders: &Leaders,
+        timestamp: i64,
+        found: &mut Offsets,
+    ) -> Result<Option<anyhow::Error>> {
         let (mut requests, mut ids) = (BTreeMap::<i32, ListOffsetsRequest>::new(), BTreeMap::new());
-        let mut asked = 0;
-        for ((id, index), (name, leader)) in leaders.iter().filter(|(_, (name, _))| wanted(name)) {
+        let mut failure = None;
+        for ((id, index), (name, leader)) in leaders {
+            if *leader < 0 {
+                failure = Some(leaderless(name, *index));
+                continue;
+            }
             let new =
                 || ListOffsetsRequest { replica_id: -1, timeout_ms: 10_000, ..<_>::default() };
             let topics = &mut requests.entry(*leader).or_insert_with(new).topics;
@@ -195,20 +232,26 @@ impl<'a> Nodes<'a> {
             let partition_index = *index as i32;
             let partition = ListOffsetsPartition { partition_index, timestamp, ..<_>::default() };
             topics.last_mut().expect("one was pushed").partitions.push(partition);
-            asked += 1;
         }
-        let mut found = BTreeMap::new();
         let responses = self.cluster.list_offsets(requests.into_iter().collect())?;
         for topic in responses.into_iter().flat_map(|response| response.topics) {
             let id = *ids.get(&topic.name).context("the response has another topic")?;
             for p in topic.partitions {
                 let index = p.partition_index;
-                check_code(self.host, p.error_code, || format!("back up {}-{index}", topic.name))?;
-                found.insert((id, index as u32), (u64::try_from(p.offset)?, p.leader_epoch));
+                let operation = || format!("back up {}-{index}", topic.name);
+                match check_code(self.host, p.error_code, operation) {
+                    Err(error) if is_transient(&error) => failure = Some(error),
+                    Err(error) => return Err(error),
+                    Ok(()) => {
+                        let offset = u64::try_from(p.offset)?;
+                        found.insert((id, index as u32), (offset, p.leader_epoch));
+                    }
+                }
             }
         }
-        ensure!(found.len() == asked, "a ListOffsets response omits partitions");
-        Ok(found)
+        let is_complete = leaders.keys().all(|key| found.contains_key(key));
+        ensure!(is_complete || failure.is_some(), "a ListOffsets response omits partitions");
+        Ok(failure)
     }
 }
 

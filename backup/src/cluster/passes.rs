@@ -10,9 +10,10 @@ use super::cut::{self, Cut, EARLIEST};
 use super::hold::Hold;
 use super::nodes::{Key, Nodes};
 use super::{aim, clean_point, is_whole};
+use crate::Remedy;
 use crate::owned;
 use crate::text::names;
-use anyhow::{Result, bail};
+use anyhow::Result;
 use sordini_core::metadata::{Metadata, Resource, is_internal};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -69,11 +70,11 @@ pub fn run(nodes: &mut Nodes<'_>, copies: &mut Copies, place: Destination<'_>) -
         pass = Pass::begin(nodes)?;
     }
     pass.release(nodes);
-    bail!(
+    Err(Remedy::SlowCompaction.error(format!(
         "records of {} are deleted or compacted faster than they can be copied: upgrade all \
          nodes and wait for a stable controller, or raise min.compaction.lag.ms",
         partition_names(copies, &(&outdated.deleted | &outdated.compacted))
-    )
+    )))
 }
 
 impl Outdated {
@@ -134,7 +135,7 @@ impl Pass {
                 let metadata = nodes.snapshot()?.metadata;
                 let mut leaders = nodes.all_leaders(&metadata)?;
                 leaders.retain(|key, _| outdated.deleted.contains(key));
-                nodes.offsets(&leaders, EARLIEST, |_| true)
+                nodes.offsets(&metadata, &mut leaders, EARLIEST, |_| true)
             })?;
             for (key, copy) in copies.iter_mut().filter(|(key, _)| outdated.deleted.contains(key)) {
                 if !copy.skip_to(starts.get(key).map_or(u64::MAX, |(start, _)| *start)) {

@@ -18,6 +18,7 @@ pub(crate) mod settings;
 pub(crate) mod target;
 mod tiered;
 
+use crate::Remedy;
 use crate::host::{Host, Total};
 use crate::resting::{Resting, partition_section};
 use crate::text::{count, names};
@@ -179,11 +180,11 @@ pub(crate) fn take(host: &dyn Host, mut source: Source, order: &Order<'_>) -> Re
         missing.extend(moved.iter().flat_map(|moved| moved.damage.clone()));
         if !missing.is_empty() && !order.args.skip_damaged {
             missing.iter().for_each(|what| host.warn(what));
-            bail!(
+            return Err(Remedy::SkipDamaged.error(format!(
                 "{} cannot be read (see above), so nothing was copied; --skip-damaged copies \
                  the rest",
                 count(missing.len() as u64, "corrupt location")
-            );
+            )));
         }
         Ok(moved)
     });

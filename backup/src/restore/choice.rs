@@ -6,12 +6,13 @@
 use super::later::name_of;
 use super::replacements;
 use super::salvage::Layout;
+use crate::Remedy;
 use crate::bucket::inventory::Inventory;
 use crate::bucket::point::{self, Index, RecoveryPoint};
 use crate::host::Host;
 use crate::import::apply;
 use crate::text::count;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow};
 use sordini_core::metadata::remote::CutId;
 use sordini_core::metadata::{Metadata, MetadataRecord, PartitionId, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,6 +54,7 @@ pub fn choose(
     let mut search = Search { host, inventory, skips_damage, ids: named.clone(), newest: None };
     // Whether it is --until that has ruled out the last point.
     let (mut passed, mut goes_back) = (Vec::new(), false);
+    let mut is_damaged = false;
     while let Some(id) = search.ids.pop_last() {
         let Some(mut point) = point::read(host, id)? else {
             if named.contains(&id) {
@@ -73,6 +75,7 @@ pub fn choose(
                 "that of {time} is from before the store was taken over, and lacks all that \
                  cluster {writer} has written since (--skip-damaged restores it anyway)"
             ));
+            is_damaged = true;
             break;
         } else {
             let (layouts, deleted) = search.lay_out(&point)?;
@@ -93,11 +96,12 @@ pub fn choose(
             passed.push(format!(
                 "that of {time} is incomplete (--skip-damaged restores the rest): {losses}"
             ));
-            goes_back = false;
+            (goes_back, is_damaged) = (false, true);
         }
         search.newest.get_or_insert(point);
     }
-    bail!("no recovery point can be used: {}", passed.join("; "))
+    let message = format!("no recovery point can be used: {}", passed.join("; "));
+    Err(if is_damaged { Remedy::SkipDamaged.error(message) } else { anyhow!(message) })
 }
 
 impl Search<'_, '_> {

@@ -6,6 +6,7 @@ use super::later::name_of;
 use super::salvage::Layout;
 use super::takeover::{self, Newest};
 use super::{Access, Found, Point, replacements};
+use crate::Remedy;
 use crate::bucket::claim::{self, Succession};
 use crate::bucket::inventory::Inventory;
 use crate::bucket::point::Index;
@@ -13,7 +14,7 @@ use crate::bucket::survey::Survey;
 use crate::host::Host;
 use crate::import::kafka::{KafkaLog, Place, Source};
 use crate::import::log::Cut;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use sordini_core::metadata::remote::{Chunk, CutEntry, Manifest, Position};
 use sordini_log::Offset;
 use std::collections::BTreeMap;
@@ -32,7 +33,9 @@ pub(super) fn attach(
         join(found);
         return Ok(());
     }
-    let own = own.context("the source has never used an object store: omit --take-over")?;
+    let own = own.ok_or_else(|| {
+        Remedy::OmitTakeOver.error("the source has never used an object store: omit --take-over")
+    })?;
     let survey = claim::survey(host, access)?;
     let newest = Newest::read(host, &survey, found, access)?;
     let is_insistent = access == Access::Force && skips_damage;

@@ -20,6 +20,7 @@ pub use crate::bucket::claim::Access;
 pub use plan::Plan;
 pub use rewind::Point;
 
+use crate::Remedy;
 use crate::cluster::manifest::Manifest;
 use crate::host::Host;
 use crate::import::kafka::{KafkaLog, Source};
@@ -139,7 +140,10 @@ pub(crate) fn stopped_nodes(host: &dyn Host, paths: &[PathBuf]) -> Result<Found>
         );
         let dir = Directory::read(host, path)?;
         let id = dir.metadata.cluster_id();
-        ensure!(id.is_some(), "{} is empty: its broker never had any metadata", path.display());
+        if id.is_none() {
+            let message = format!("{} is empty: its broker never had any metadata", path.display());
+            return Err(Remedy::OmitDirectory(path.clone()).error(message));
+        }
         ensure!(
             dirs.iter().all(|first| first.is_clustered && first.metadata.cluster_id() == id),
             "{} is not a node of the same cluster as the preceding directories",
@@ -227,7 +231,7 @@ fn losses(
     }
     notes.push(
         "uncommitted tails are kept: the last records of a partition may never have been \
-         acknowledged"
+         acknowledged, and a pending deletion takes effect"
             .into(),
     );
     notes

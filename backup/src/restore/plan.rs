@@ -1,6 +1,7 @@
 //! A restore that has found its source and passed its guards, and has written nothing yet.
 
 use super::{Access, Found, Origin, Point, bucket, history, rewind};
+use crate::Remedy;
 use crate::cluster::manifest::Manifest;
 use crate::host::{Course, Host, Total};
 use crate::import::kafka::{KafkaLog, Place, Source};
@@ -46,7 +47,9 @@ impl Plan {
             [dir] if Manifest::is_in(host.disk(), dir) => {
                 ensure!(
                     access == Access::ReadOnly,
-                    "this backup has all its records, and needs a new prefix: omit --take-over"
+                    Remedy::OmitTakeOver.error(
+                        "this backup has all its records, and needs a new prefix: omit --take-over"
+                    )
                 );
                 super::backup(host, dir)?
             }
@@ -162,7 +165,8 @@ impl Plan {
         let notes = found.concat();
         if !notes.is_empty() && !self.target.skip_damaged {
             notes.iter().for_each(|note| host.warn(note));
-            bail!("the source is damaged (see above); --skip-damaged copies the rest");
+            let message = "the source is damaged (see above); --skip-damaged copies the rest";
+            return Err(Remedy::SkipDamaged.error(message));
         }
         self.source.notes.extend(notes);
         Ok(())

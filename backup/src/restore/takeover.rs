@@ -3,6 +3,7 @@
 
 use super::later::{Later, Reach, name_of};
 use super::{Access, Found};
+use crate::Remedy;
 use crate::bucket::point::{self, RecoveryPoint};
 use crate::bucket::survey::{Object, Survey};
 use crate::bucket::{absent, chunks, claim};
@@ -11,7 +12,7 @@ use crate::import::batches;
 use crate::import::kafka::KafkaLog;
 use crate::text::names;
 use crate::workers;
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use sordini_core::metadata::PartitionId;
 use sordini_core::metadata::remote::{CutEntry, CutId, Owner};
 use sordini_mutant::mutant;
@@ -72,8 +73,11 @@ pub fn refuse_foreign(
     };
     ensure!(
         is_insistent || survey.objects.iter().any(is_own),
-        "nothing in this object store shows that it is the source's: pass the exact value of its \
-         remote.log.storage.url. If that has lost its objects, add --force and --skip-damaged"
+        Remedy::ForceAndSkipDamaged.error(
+            "nothing in this object store shows that it is the source's: pass the exact value of \
+             its remote.log.storage.url. If that has lost its objects, add --force and \
+             --skip-damaged"
+        )
     );
     Ok(())
 }
@@ -129,9 +133,11 @@ pub fn refuse_later(
     }
     let ahead = names(later.names());
     if !ahead.is_empty() {
-        bail!("the object store has later records of {ahead} ({}). {REMEDY}", later.amount(host));
+        let amount = later.amount(host);
+        let message = format!("the object store has later records of {ahead} ({amount}). {REMEDY}");
+        return Err(Remedy::Force.error(message));
     }
-    ensure!(doubts.is_empty(), "{}. {REMEDY}", doubts.join("; "));
+    ensure!(doubts.is_empty(), Remedy::Force.error(format!("{}. {REMEDY}", doubts.join("; "))));
     Ok(Vec::new())
 }
 

@@ -17,13 +17,15 @@ mod tiered;
 
 use crate::disk::{Disk, Lock, Mode};
 use crate::host::{Host, Total};
-use crate::resting::{Resting, metadata_of, read_journal};
+use crate::resting::{Resting, metadata_of, read_checkpoint, read_journal};
 use crate::{CHECKPOINT_REQUEST, FORMAT_FILE, LOCK_FILE, owned, workers};
 use anyhow::{Context, Result, bail, ensure};
 use files::{Copied, Copy, Suspects};
 use pins::Pins;
 use places::Places;
+use sordini_core::partition::Saved;
 use sordini_log::checkpoint::{Checkpoint, SavedLog};
+use sordini_log::format::section;
 use sordini_log::{GroupSeq, LogDir, LogId, SegmentName};
 use sordini_mutant::mutant;
 use std::collections::{BTreeMap, BTreeSet};
@@ -156,6 +158,22 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
     prune(disk, dir, &backup.checkpoint)?;
     let paths = own_paths(disk, dir, &backup.checkpoint)?;
     Ok(Report { partitions: backup.checkpoint.logs.len() as u64 - 1, new_bytes: copied, paths })
+}
+
+/// A mirror's copies in a backup whose producers have ended transactions, of which other partitions
+/// may lack parts.
+pub fn torn_copies(host: &dyn Host, dir: &Path) -> Result<BTreeSet<String>> {
+    let (_, checkpoint) = read_checkpoint(host.disk(), dir)?.context("it has no checkpoint")?;
+    let metadata = metadata_of(&checkpoint)?;
+    let sections = checkpoint.sections.iter().filter(|saved| saved.name == section::PARTITION);
+    let sections = BTreeMap::from_iter(sections.filter_map(|saved| Some((saved.log?, saved))));
+    let has_transactions = |log: LogId| {
+        let saved = sections.get(&log).and_then(|saved| Saved::load(saved.version, &saved.bytes));
+        saved.is_some_and(|saved| saved.producers.list().any(|one| one.coordinator_epoch >= 0))
+    };
+    let copies = metadata.topics().filter(|topic| metadata.mirrors().is_copy(topic.id));
+    let torn = copies.filter(|topic| topic.partitions.iter().any(|one| has_transactions(one.log)));
+    Ok(torn.map(|topic| topic.name.to_string()).collect())
 }
 
 fn own_paths(disk: &dyn Disk, dir: &Path, backup: &Checkpoint) -> Result<Vec<PathBuf>> {
