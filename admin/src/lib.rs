@@ -25,6 +25,7 @@ pub mod output;
 pub mod profile;
 pub mod quota;
 pub mod registry;
+pub mod remedy;
 pub mod store;
 pub mod terminal;
 pub mod topic;

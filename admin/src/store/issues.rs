@@ -2,8 +2,10 @@
 
 use super::survey::StoreSurvey;
 use crate::output::count;
+use crate::remedy::{Action, Remedy};
 use serde::Serialize;
 use sordini_core::base::store_status::{Finding, FindingKind, StoreState, StoreStatus};
+use sordini_core::metadata::remote::CUT_PREFIX;
 use std::collections::BTreeMap;
 
 /// A recovery point is old after three intervals and this time for its uploads, ms.
@@ -22,6 +24,9 @@ pub struct Issue {
     pub topic: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partition: Option<i32>,
+    /// None if it should pass by itself, or with the remedy of another.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remedy: Option<Remedy>,
 }
 
 /// What fails a check, and what does not.
@@ -38,6 +43,10 @@ impl Issue {
 
     pub fn of_node(kind: &'static str, id: i32, what: &str) -> Issue {
         Issue { node: Some(id), ..Issue::new(kind, format!("node {id} {what}")) }
+    }
+
+    pub fn with(self, remedy: impl Into<Remedy>) -> Issue {
+        Issue { remedy: Some(remedy.into()), ..self }
     }
 
     fn of_finding(kind: &'static str, of: &Finding, what: &str) -> Issue {
@@ -87,12 +96,27 @@ fn nodes(survey: &StoreSurvey, issues: &mut Issues) {
             _ => true,
         };
         let what = format!("does not upload to the object store: {}", status.detail);
-        issues.add(is_problem, Issue::of_node("store_unusable", status.node, &what));
+        // While a node uploads, it is the others that have the wrong store.
+        let may_move = status.claim > 0 && survey.statuses.iter().all(|other| other.state != Ready);
+        let remedy = match status.state {
+            Checking => None,
+            Empty | Unclaimed | Incomplete | Behind if may_move => {
+                Some(after_upgrade(status, Action::MoveStore.by("store move")))
+            }
+            _ => Some(Action::Configure.into()),
+        };
+        let issue = Issue::of_node("store_unusable", status.node, &what);
+        issues.add(is_problem, Issue { remedy, ..issue });
     }
     for (node, why) in &survey.silent {
         let what = format!("has not reported on the object store: {why}");
         issues.add(false, Issue::of_node("store_unknown", *node, &what));
     }
+}
+
+/// The commands of the store need feature level 4.
+fn after_upgrade(status: &StoreStatus, remedy: Remedy) -> Remedy {
+    if status.detects_copies { remedy } else { Action::Upgrade.by("cluster features --upgrade") }
 }
 
 fn objects(status: &StoreStatus, issues: &mut Issues) {
@@ -105,26 +129,37 @@ fn objects(status: &StoreStatus, issues: &mut Issues) {
         );
         issues.add(true, Issue::new("recovery_point_old", message));
     }
-    for finding @ Finding { from, to, detail, .. } in &status.findings {
-        let (is_problem, what) = match finding.kind {
+    for finding @ Finding { topic, partition, from, to, detail, .. } in &status.findings {
+        let (remedy, what) = match finding.kind {
             FindingKind::LostChunk => {
                 let last = to.saturating_sub(1);
-                let remedy = "Unless a replica uploads them again, put the object back, or give \
+                let advice = "Unless a replica uploads them again, put the object back, or give \
                               them up with `sordini store skip`";
-                (true, format!("lacks offsets {from} to {last} in the store: {detail}. {remedy}"))
+                let skip = format!("store skip {topic} --partition {partition} --offset {last}");
+                let remedy = match detail.starts_with(CUT_PREFIX) {
+                    true => Action::RestoreObject.into(),
+                    false => after_upgrade(status, Action::SkipChunk.by(skip)),
+                };
+                let what =
+                    format!("lacks offsets {from} to {last} in the store: {detail}. {advice}");
+                (Some(remedy), what)
             }
             // It is still reported after the partition has returned, until the next point.
             FindingKind::StalePartition => {
-                (false, format!("ends at offset {to} in the recovery point, because {detail}"))
+                (None, format!("ends at offset {to} in the recovery point, because {detail}"))
             }
             _ => continue,
         };
-        issues.add(is_problem, Issue::of_finding(finding.kind.name(), finding, &what));
+        let issue = Issue::of_finding(finding.kind.name(), finding, &what);
+        issues.add(remedy.is_some(), Issue { remedy, ..issue });
     }
     if let Some(left) = status.left_over.filter(|left| *left > 0) {
         let left = count(left, "left-over object");
         let message = format!("the store has {left}; see `sordini store clean --dry-run`");
-        issues.add(false, Issue::new("left_over", message));
+        issues.add(
+            false,
+            Issue::new("left_over", message).with(Action::CleanStore.by("store clean")),
+        );
     }
 }
 
@@ -150,7 +185,9 @@ fn corruption(survey: &StoreSurvey, issues: &mut Issues) {
             Some(_) => ("unrepairable", format!("{what} on all replicas; see docs/recovery.md")),
             None => ("corrupt_records", format!("{what} on node {node}, which await repair")),
         };
-        issues.add(lost.is_some(), Issue::of_finding(kind, mark, &what));
+        let trim = format!("topic trim {} --partition {} --before {}", place.0, place.1, mark.to);
+        let remedy = lost.map(|_| Action::Trim.by(trim));
+        issues.add(lost.is_some(), Issue { remedy, ..Issue::of_finding(kind, mark, &what) });
     }
 }
 
@@ -211,6 +248,16 @@ mod tests {
             finding(FindingKind::StalePartition, 20, 20),
         ];
         assert_eq!(kinds(&survey), ["recovery_point_old lost_chunk", "stale_partition left_over"]);
+    }
+
+    #[test]
+    fn a_move_is_advised_only_if_no_node_has_the_store() {
+        let action = |survey: &StoreSurvey| judge(survey).problems.remove(0).remedy.unwrap().action;
+        assert_eq!(action(&cluster([Empty, Ready, Ready])), Action::Configure);
+        let mut survey = cluster([Empty; 3]);
+        assert_eq!(action(&survey), Action::MoveStore);
+        survey.statuses[0].detects_copies = false;
+        assert_eq!(action(&survey), Action::Upgrade);
     }
 
     #[test]

@@ -75,6 +75,33 @@ fn a_skip_keeps_what_an_old_copy_of_the_bucket_has() {
 }
 
 #[test]
+fn a_move_keeps_what_an_old_copy_of_the_bucket_has() {
+    let dir = scratch();
+    let [data, store, old] = ["data", "store", "old"].map(|name| dir.path().join(name));
+    let shell = quiet_topic(&data, &store, &[NO_POINTS]);
+    copy(&store, &old);
+    merge(&shell, &store);
+    shell.broker.stop();
+
+    let shell = start(&data, &url(&old), &[NO_POINTS]);
+    let apply = |action: &str, consent: &str| {
+        let remedy = || {
+            let found = shell.run("cluster check --json", "").stdout;
+            let found: serde_json::Value = serde_json::from_slice(&found).expect("JSON");
+            found["problems"][0]["remedy"].clone()
+        };
+        until(action, || remedy()["action"] == action);
+        shell.ok(&format!("{} {consent}", remedy()["command"].as_str().expect("a command")));
+    };
+    apply("move_store", "--accept-data-loss --yes");
+    apply("skip_chunk", "--yes");
+    shell.ok("store clean --yes");
+    shell.fed(PRODUCE, &records(10..11));
+    assert_eq!(shell.ok(CONSUME), lines(0..4) + "10\n");
+    shell.ok("cluster check --wait 60");
+}
+
+#[test]
 fn a_secured_cluster_with_a_node_down_rebuilds_a_merged_chunk_from_its_parts() {
     let dir = scratch();
     let [store, old] = ["store", "old"].map(|name| dir.path().join(name));

@@ -1,6 +1,7 @@
 //! Judges what the balancer knows: nodes that are up but unfit, and goals that it cannot reach.
 
 use crate::cluster::balance::show;
+use crate::remedy::{Action, Remedy};
 use crate::store::issues::{Issue, Issues};
 use anyhow::Result;
 use sordini_client::Cluster;
@@ -28,17 +29,20 @@ fn judge(status: &BalanceStatus) -> Issues {
                 // Other rules report a node that is down, and a draining one has another mark.
                 _ => continue,
             };
-            all.push(Issue::of_node(kind, node.node, &show::mark(mark)));
+            let remedy = (!matches!(mark.mark, Mark::Demoted)).then(|| Action::RepairNode.into());
+            all.push(Issue { remedy, ..Issue::of_node(kind, node.node, &show::mark(mark)) });
         }
     }
     if status.is_paused {
         let message = "balancing is paused, so no lost node is replaced; `sordini cluster balance \
                        resume` ends that";
-        warnings.push(Issue::new("balance_paused", message.into()));
+        let remedy = Action::ResumeBalancing.by("cluster balance resume");
+        warnings.push(Issue::new("balance_paused", message.into()).with(remedy));
     }
     for one in status.blocked.iter().filter(|one| one.needs_operator()) {
         let message = format!("balancing is blocked: {}", show::obstacle(one));
-        warnings.push(Issue { node: one.node, ..Issue::new("balance_blocked", message) });
+        let remedy = Action::unblocking(one).map(Remedy::from);
+        warnings.push(Issue { node: one.node, remedy, ..Issue::new("balance_blocked", message) });
     }
     Issues { problems, warnings }
 }

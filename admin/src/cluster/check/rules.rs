@@ -1,8 +1,9 @@
 //! Judges a survey of a cluster. Pure, so that every rule has a test.
 
 use crate::cluster::status::list;
-use crate::cluster::status::survey::{Partition, Survey};
+use crate::cluster::status::survey::{DISK_FULL, Partition, STALLED, Survey};
 use crate::output::count;
+use crate::remedy::Action;
 use crate::store::issues::Issue as Problem;
 use sordini_wire::primitive::Str;
 use std::collections::BTreeMap;
@@ -50,8 +51,17 @@ pub fn health(survey: &Survey) -> Vec<Problem> {
     for (id, node) in &survey.nodes {
         let lags = survey.voters.iter().any(|voter| voter.node == *id && !voter.is_in_sync);
         problems.extend(match (&node.address, node.impairment) {
-            (None, _) => Some(Problem::of_node("node_down", *id, "is down")),
-            (_, Some(what)) => Some(Problem::of_node("node_impaired", *id, what)),
+            (None, _) => {
+                Some(Problem::of_node("node_down", *id, "is down").with(Action::StartNode))
+            }
+            (_, Some(what)) => {
+                let problem = Problem::of_node("node_impaired", *id, what);
+                Some(match what {
+                    DISK_FULL => problem.with(Action::AddSpace),
+                    STALLED => problem.with(Action::RepairNode),
+                    _ => problem,
+                })
+            }
             _ if lags && survey.controller.is_some() => {
                 Some(Problem::of_node("metadata_behind", *id, "is behind on the metadata log"))
             }
@@ -76,7 +86,8 @@ fn unhealthy(of: &Partition) -> Option<(u8, &Partition, Problem)> {
     } else {
         return None;
     };
-    Some((rank, of, of_partition(kind, of, what)))
+    let remedy = of.leader.is_none().then(|| Action::Recover.by("cluster recover"));
+    Some((rank, of, Problem { remedy, ..of_partition(kind, of, what) }))
 }
 
 /// What would be unavailable without these nodes. Only replicas that are in sync on healthy nodes
@@ -140,12 +151,12 @@ fn blind_spots(survey: &Survey) -> Vec<Problem> {
     let mut problems = Vec::new();
     if survey.controller.is_none() {
         let message = format!("no metadata quorum, as seen from {}", survey.source);
-        problems.push(Problem::new("no_quorum", message));
+        problems.push(Problem::new("no_quorum", message).with(Action::StartNode));
     }
     if survey.hidden_topics > 0 {
         let topics = count(survey.hidden_topics, "topic");
         let message = format!("{topics} cannot be checked: grant Describe on all topics");
-        problems.push(Problem::new("hidden_topics", message));
+        problems.push(Problem::new("hidden_topics", message).with(Action::Configure));
     }
     problems
 }

@@ -34,6 +34,10 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a replica of the metadata log gets to reach the high watermark.
 const CATCH_UP: Duration = Duration::from_millis(300);
 
+/// The impairments that need an operator.
+pub const DISK_FULL: &str = "has a full disk";
+pub const STALLED: &str = "has a stalled disk or CPU";
+
 /// The state of a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Survey {
@@ -248,8 +252,8 @@ fn health<const N: usize>(tags: &UnknownTags) -> Option<[u8; N]> {
 fn impairment(replica: &ReplicaState) -> Option<&'static str> {
     let all = [
         (Condition::Lagging, "is catching up with the metadata"),
-        (Condition::DiskFull, "has a full disk"),
-        (Condition::Stalled, "has a stalled disk or CPU"),
+        (Condition::DiskFull, DISK_FULL),
+        (Condition::Stalled, STALLED),
         (Condition::Stopping, "is shutting down"),
     ];
     let [number] = health(&replica.unknown_tags)?;
