@@ -59,6 +59,7 @@ counts! {
     IdleSlices "slices of periodic passes while idle";
     IdleScrubs "segments due for scrubbing while idle";
     IdleTieringRounds "tiering intervals while idle times nodes";
+    IdleCleanerSteps "reads, writes and jobs of cleaners while idle";
 }
 
 /// The ratios that `--cost` prints: name, cost, and the work that it is divided by.

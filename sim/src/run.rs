@@ -152,12 +152,7 @@ fn converge(world: &mut World) -> Result<(), Failure> {
     if world.scenario.is_drawn && world.scenario.cluster && world.ledger.tally.acked == 0 {
         world.await_first_acknowledgement(within)?;
     }
-    match world.converge(within) {
-        Err(failure) if failure.check == "converged" && world.enlarge_exhausted_disks() => {
-            world.converge(within)?;
-        }
-        converged => converged?,
-    }
+    world.converge_with_operator(within)?;
     world.enforce_bounds();
     Ok(())
 }

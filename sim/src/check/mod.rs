@@ -158,6 +158,7 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     ("answered_in_time", "a response that is ready is sent promptly"),
     (ADVANCES, "no partition or member is passed over, and after the faults no one waits long"),
     (REMEDIED, "the runbook's remedy for a fault that stays makes the cluster whole again"),
+    ("statements_true", "commands tell the truth, report each loss, and name a remedy for a stall"),
     (AVAILABLE, "a healthy majority serves in time while the other faults persist"),
     (ELECTIONS, "leadership stays stable during the availability check"),
     (METADATA_TRUE, "every healthy node eventually reports the actual leaders and ISRs"),

@@ -25,15 +25,15 @@ fn check(ledger: &Ledger, _: &Views, looks: &mut Looks) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether only requested deletions have moved the log start offsets.
+/// Whether only requested deletions and `retention.bytes` have moved the log start offsets.
 fn starts(ledger: &Ledger, census: &Census, looks: &mut Looks) -> Result<(), String> {
     for (name @ (topic, partition), log) in &census.logs {
         let known = ledger.transactions.logs.get(name);
         let allowed = known.map_or(0, |known| known.trimmed_to).max(ledger.first_offset);
         let table = ledger.table_deletions.get(topic);
-        let allowed = allowed.max(table.map_or(0, |table| table.requested));
-        let expires = ledger.expiring.get(topic).is_some_and(|ms| *ms >= 0)
-            || table.is_some_and(|table| table.has_size_limit);
+        let allowed =
+            allowed.max(table.map_or(0, |table| table.requested.max(table.oversized_below)));
+        let expires = ledger.expiring.get(topic).is_some_and(|ms| *ms >= 0);
         if !looks.excuses(expires) && log.start > allowed {
             return Err(format!("{topic}-{partition} starts at {}, beyond {allowed}", log.start));
         }

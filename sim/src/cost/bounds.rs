@@ -84,22 +84,26 @@ bounds! {
     "a request takes a few round trips to each node, beside heartbeats and background commits";
 
     Heartbeats "idle messages",
-    Rule::Total(IdleMessages, &[(50, IdleLinkSeconds), (20, IdleTieringRounds)]),
+    Rule::Total(IdleMessages, &[
+        (50, IdleLinkSeconds), (20, IdleTieringRounds), (10, IdleCleanerSteps),
+    ]),
     "each link has heartbeats every 100 ms and rare reports, and a recovery point asks each node";
 
     Wakeups "idle turns",
     Rule::Total(IdleTurns, &[
         (3, IdleMessages), (3, IdleStoreRequests), (3, IdleDiskOperations), (4, IdleSlices),
-        (40, IdleNodeSeconds),
+        (40, IdleNodeSeconds), (10, IdleCleanerSteps),
     ]),
     "a node wakes for input, for its 100 ms tick, and for the slices of configured passes";
 
     IdleDisk "idle disk operations",
-    Rule::Total(IdleDiskOperations, &[(8, IdleScrubs), (20, IdleNodeSeconds)]),
-    "only the scrubber and the search for orphaned files read";
+    Rule::Total(IdleDiskOperations, &[
+        (8, IdleScrubs), (20, IdleNodeSeconds), (20, IdleCleanerSteps),
+    ]),
+    "only the scrubber, the cleaner and the search for orphaned files use the disk";
 
     IdleStore "idle requests to the store",
-    Rule::Total(IdleStoreRequests, &[(40, IdleTieringRounds)]),
+    Rule::Total(IdleStoreRequests, &[(40, IdleTieringRounds), (4, IdleCleanerSteps)]),
     "in each interval a node verifies its claim, and the controller checks eight objects";
 
     Responses "memory of unsent responses",

@@ -74,15 +74,6 @@ impl Ledger {
         }
     }
 
-    /// The largest start that a client has requested for a partition of a topic with this name.
-    pub(crate) fn requested_start(&self, name: &str, partition: i32) -> u64 {
-        let is_it = |part: &Part| {
-            part.partition == partition && self.topics[usize::from(part.topic.0)].name == name
-        };
-        let starts = self.extents.iter().filter(|(part, _)| is_it(part));
-        starts.map(|(_, extent)| extent.start_max().max(0) as u64).max().unwrap_or(0)
-    }
-
     /// Somebody asks that the log start at `offset`; none is its high watermark.
     pub fn ask_start(&mut self, part: Part, offset: Option<i64>) {
         let extent = self.extents.entry(part).or_default();

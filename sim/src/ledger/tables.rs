@@ -33,8 +33,10 @@ pub struct Deletions {
     pub start: i64,
     /// The highest that DeleteRecords has asked for.
     pub requested: i64,
-    /// Whether the topic has `retention.bytes`.
-    pub has_size_limit: bool,
+    /// The topic's `retention.bytes`.
+    pub size_limit: Option<u64>,
+    /// The highest offset from which on a replica has ever stored so many bytes.
+    pub oversized_below: i64,
     /// By client and number: the offset of each acknowledged value, and when it was sent.
     pub values: BTreeMap<(u32, u32), (i64, Nanos)>,
 }

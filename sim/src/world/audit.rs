@@ -70,7 +70,7 @@ impl World {
         self.recover()?;
         self.stop_balancing()?;
         // A disk that cannot take a checkpoint tries again for ever, and never comes to rest.
-        self.enlarge_exhausted_disks();
+        self.add_requested_space()?;
         // An answer that waited for no sync may have come before its batch can be read.
         let synced = |world: &World| world.nodes.iter().all(|node| !node.up || node.has_synced());
         self.run_until(PATIENCE, "liveness", "the sync of acknowledged writes", synced)?;
@@ -117,6 +117,7 @@ impl World {
         self.in_fork(World::audit_group_records)?;
         // Only cold caches show what a backlog costs.
         self.in_counted_fork(&self.clone(), World::audit_share_resets)?;
+        self.in_counted_fork(&at_rest, |fork| fork.audit_statements(&views))?;
         // These begin before the restarts, which would cure a stale cache or a lost timer.
         let audits = [
             World::audit_share_resets,

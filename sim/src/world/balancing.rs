@@ -41,7 +41,7 @@ use crate::heap::{MS, Nanos, SECOND};
 use crate::load::operator::{Setting, alteration};
 use settings::{MODE, Settings};
 use sordini_btree::BTreeSet;
-use sordini_core::base::balance::{Blocked, Goal};
+use sordini_core::base::balance::Goal;
 use sordini_core::metadata::{FeatureLevel, Metadata, NodeId, Resource};
 use sordini_wire::message::incremental_alter_configs::IncrementalAlterConfigsResponse;
 use timeline::{State, Timeline};
@@ -175,11 +175,7 @@ impl World {
                 return Ok(());
             }
             if self.now > began + patience && (!is_quiet || unmet.is_some()) {
-                // The operator adds space only if the controller asks for it, or cannot act.
-                let is_asked = self.controller_plan().is_none_or(|plan| {
-                    !plan.is_executed || plan.blocked.iter().any(Blocked::needs_operator)
-                });
-                if is_asked && self.enlarge_exhausted_disks() {
+                if self.add_requested_space()? {
                     began = self.now;
                     continue;
                 }
@@ -190,23 +186,6 @@ impl World {
                 return Err(Failure::new(check, what));
             }
         }
-    }
-
-    /// A scenario's small disk may be unable to hold its replicas, and has no reserve. If that has
-    /// stopped progress, the runbook's remedy is a larger file system. Returns whether one got it.
-    pub fn enlarge_exhausted_disks(&mut self) -> bool {
-        let (scenario, mut has_enlarged) = (&self.scenario, false);
-        for node in self.nodes.iter_mut().filter(|node| node.up) {
-            let platter = &mut node.platter;
-            if scenario.disk_bytes_of(node.id) == Some(platter.capacity)
-                && platter.counts.full > 0
-                && platter.free() < scenario.storage.journal.file_bytes
-            {
-                platter.capacity *= 2;
-                has_enlarged = true;
-            }
-        }
-        self.ledger.tolerates("a small disk that has filled up, and is enlarged", has_enlarged)
     }
 
     /// The names of the active faults, and whether each lasts beyond `end`.

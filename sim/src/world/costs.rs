@@ -244,7 +244,7 @@ impl World {
                 let is_compacted = self.is_compacted(node, log);
                 let count = if is_compacted { Count::Cleaned } else { Count::DiskWritten };
                 self.meter.totals[count] += len;
-                self.meter.idle.cleaned_at = self.now;
+                self.meter.idle.on_cleaning(self.now);
             }
             (Transfer::Segment { log, name, len, end }, Ok(_)) => {
                 totals[Count::DiskWritten] += len;
@@ -310,7 +310,7 @@ impl World {
         self.meter.totals[Count::DiskRead] += len;
         if self.is_compacted(node, log) {
             self.meter.totals[Count::Cleaned] += len;
-            return self.meter.idle.cleaned_at = self.now;
+            return self.meter.idle.on_cleaning(self.now);
         }
         let storage = self.nodes[node as usize].shard.node().storage();
         if !storage.contains(log) {
@@ -327,11 +327,9 @@ impl World {
         let (unsent, size) = (replica.unsent, stored.max(replica.appended).max(len));
         // A chunk, a tail, a client and each follower may have a read in flight.
         let readers = 2 + self.nodes.len() as u64;
-        // A replica that repairs a segment asks for each corrupt range by itself, and each lost
-        // chunk is read by itself.
-        let has_many_readers = self.lively
-            || self.store.losses.has(crate::store::objects::Kind::Chunk)
-            || self.nodes.iter().any(|node| node.damaged.contains_key(&log));
+        // A replica that repairs a segment asks for each corrupt range by itself.
+        let has_many_readers =
+            self.lively || self.nodes.iter().any(|node| node.damaged.contains_key(&log));
         let (measure, times) = if has_many_readers {
             (Measure::Rereads, 100)
         } else {

@@ -40,6 +40,7 @@ impl World {
         self.in_fork(|fork| {
             fork.heal_all_but(&incidents);
             fork.endure()?;
+            fork.in_fork(World::check_outage_reported)?;
             fork.apply_remedies(&incidents)
         })
     }

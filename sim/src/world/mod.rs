@@ -20,6 +20,8 @@
 //! | `advances` | in a calm world, whoever waits must advance within a bound |
 //! | `fork` | checks that change the world run on a copy |
 //! | `command` | the program's real commands, on the world's clock and network |
+//! | `statements` | what those commands say must be true, and their remedies work |
+//! | `starts` | how far a log's start may move |
 //! | `incident` | faults that stay, and the operator's remedies |
 //! | `availability` | a healed majority must serve while all other faults stay |
 //! | `backup` | backup, restore and import on a fork, and a broker on their result |
@@ -104,6 +106,8 @@ pub mod scheduled_crashes;
 mod share_audit;
 mod share_costs;
 pub mod stands;
+mod starts;
+mod statements;
 mod stops;
 pub mod store;
 mod store_audit;
@@ -402,6 +406,7 @@ impl World {
                 self.note_space(node);
                 self.turn(node, life)?;
                 self.track_metadata();
+                self.follow_starts(node);
                 self.follow_resizing(node)?;
                 self.follow_balancing(node)?;
                 let reached = self.new_marks(node, &before);

@@ -106,6 +106,8 @@ pub struct Store {
     /// Whether the operator is skipping lost chunks, which lists their parts again.
     pub(super) is_skipping: bool,
     pub(super) logs: BTreeMap<PartitionId, TieredLog>,
+    /// The highest start of each manifest in any metadata log, committed or not.
+    pub(super) logged_starts: BTreeMap<PartitionId, u64>,
     /// Until when requests may fail or wait because of a fault.
     pub(super) troubled_until: Option<Nanos>,
     /// Until when a read may wait for the metadata that say that its chunk has expired.
@@ -161,6 +163,7 @@ impl Store {
             snapshots: BTreeMap::new(),
             evidence: Default::default(),
             logs,
+            logged_starts: BTreeMap::new(),
             troubled_until: None,
             lagging_until: None,
             listed,

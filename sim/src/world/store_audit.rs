@@ -75,7 +75,10 @@ impl World {
         if !settings.is_writable() || self.nodes.iter().all(|node| !node.listening) {
             return Ok(());
         }
-        let end = self.now + LATE_MAX + PATIENCE + 120 * settings.interval_ms * MS;
+        // The scrub lists one page in a round, and may have to finish an earlier listing first.
+        let pages = (self.store.bucket.objects.len() / self.store.bucket.page_keys) as u64;
+        let rounds = (120 + 2 * pages) * settings.interval_ms.max(100) * MS;
+        let end = self.now + LATE_MAX + PATIENCE + rounds;
         let since = self.now;
         let lacks_claim = self.store.losses.is_lost(&Owner::key(self.store.owner.max(1)));
         if self.ledger.tolerates("no uploads without a claim", lacks_claim) {

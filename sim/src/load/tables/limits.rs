@@ -60,7 +60,7 @@ impl Limits {
     ) {
         let [ms, bytes] = [self.ms, self.bytes].map(|limit| limit.map_or(-1, |n| n as i64));
         ctx.ledger.expiring.insert(topic.to_owned(), ms);
-        deletions(ctx, topic).has_size_limit = self.bytes.is_some();
+        deletions(ctx, topic).size_limit = self.bytes;
         configs.retain(|config| &*config.name != "cleanup.policy");
         let own = [
             ("cleanup.policy", "compact,delete".to_owned()),
@@ -100,8 +100,7 @@ impl Limits {
         let values = keys.values().flatten().flatten();
         let mut written = values.filter_map(|number| known.values.get(&(client, *number)));
         let is_early = |(offset, sent): &&(i64, u64)| {
-            (known.requested..start).contains(offset)
-                && self.bytes.is_none()
+            (known.requested.max(known.oversized_below)..start).contains(offset)
                 && !ledger.may_age(ctx.now - sent, self.ms.map(|ms| ms as i64))
         };
         match written.find(is_early) {

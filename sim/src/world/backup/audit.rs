@@ -110,6 +110,14 @@ pub fn removed(world: &World) -> u128 {
     replicas(world).map(one).sum()
 }
 
+/// Whether the cluster still has this offset of a partition, given by its name.
+pub fn has_offset(world: &World, name: &str, offset: u64) -> bool {
+    let own = replicas(world).filter(|(_, _, p)| format!("{}-{}", p.name, p.index) == name);
+    own.map(|(_, start, p)| (start, p.end().0))
+        .max()
+        .is_some_and(|(start, end)| (start..end).contains(&offset))
+}
+
 impl Promise {
     pub fn of(world: &World) -> Promise {
         let mut promise = Promise::default();
@@ -119,24 +127,8 @@ impl Promise {
             let is_ahead = partition.end() > partition.high_watermark();
             promise.has_uncommitted_metadata |= partition.log == LogId::METADATA && is_ahead;
         }
-        // A restore from directories obeys a deletion that is requested but not committed.
-        let copied = world.nodes.iter().filter(|_| world.scenario.tool == Some(Tool::Restore));
-        for metadata in copied.map(|node| node.shard.node().metadata()) {
-            let drafted = metadata.tail().next().and_then(|_| metadata.drafted_state().ok());
-            for (key, manifest) in drafted.iter().flat_map(|drafted| drafted.manifests()) {
-                promise
-                    .offsets
-                    .entry(key)
-                    .and_modify(|known| known.0 = known.0.max(manifest.start.0));
-            }
-        }
-        // The directory of a dead node may hold one that no memory shows.
-        let is_hidden = world.scenario.tool == Some(Tool::Restore)
-            && world.scenario.broker.remote.is_enabled
-            && world.members().any(|node| !node.up);
-        for (key, _, partition) in replicas(world).filter(|_| is_hidden) {
-            let requested = world.ledger.requested_start(&partition.name, key.1);
-            promise.offsets.entry(key).and_modify(|known| known.0 = known.0.max(requested));
+        for (key, start) in &world.store.logged_starts {
+            promise.offsets.entry(*key).and_modify(|known| known.0 = known.0.max(*start));
         }
         for (id, sent) in world.ledger.sent() {
             let Some(offset) = sent.sure() else { continue };

@@ -2,7 +2,7 @@
 
 use super::audit::{self, Excuses, Logs, Promise};
 use super::host::Machine;
-use super::{TARGET, Trial, failure};
+use super::{Trial, failure};
 use crate::check::RESTORED;
 use crate::failure::Failure;
 use crate::heap::MS;
@@ -10,15 +10,13 @@ use crate::world::World;
 use crate::world::audit::PATIENCE;
 use crate::world::cut_audit::Cut;
 use crate::world::store::Store;
-use sordini_backup::INCOMPLETE;
-use sordini_backup::disk::Disk;
+use sordini_backup::Remedy;
 use sordini_backup::import::Target;
 use sordini_backup::restore::{Access, Plan};
 use sordini_btree::BTreeMap;
 use sordini_core::metadata::PartitionId;
 use sordini_core::metadata::remote::{CutEntry, Owner};
 use std::ops::Range;
-use std::path::Path;
 use std::sync::Arc;
 
 impl Trial<'_> {
@@ -148,23 +146,16 @@ impl Trial<'_> {
         let (mut target, mut mishaps) = (super::target(), self.machine.below(3));
         loop {
             let tool = || self.execute(&|to, access| plan(&self.machine, to, access), &target);
-            let Some((error, is_explained)) = self.attempt(mishaps > 0, &tool)? else { break };
-            let has = |name| self.machine.files.stat(&Path::new(TARGET).join(name)).is_ok();
-            if has("checkpoint/current") && !has(INCOMPLETE) {
-                break;
-            } else if is_explained {
-                mishaps -= 1;
-            } else if self.machine.false_listings.take() > 0 {
-                continue;
-            } else if self.insists(&error) {
-                self.access = Access::Force;
-            } else if error.contains("--skip-damaged") && self.has_losses() && !target.skip_damaged
+            let Some(error) = self.fill_target(&mut mishaps, &tool)? else { break };
+            if super::remedy(&error) == Some(&Remedy::SkipDamaged)
+                && self.has_losses()
+                && !target.skip_damaged
             {
                 target.skip_damaged = true;
             } else if !has_point && self.has_losses() {
                 return Ok(None);
             } else {
-                return Err(failure(format!("the restore from the store failed: {error}")));
+                return Err(failure(format!("the restore from the store failed: {error:#}")));
             }
         }
         if self.access == Access::ReadOnly && self.machine.store.borrow().bucket != store.bucket {

@@ -173,11 +173,8 @@ impl<'a> Machine<'a> {
         }
         world.now = world.now.max(end);
         // If writers are faster than the copy, each pass then takes longer than the one before.
-        // A cut needs a moment without an election.
-        if end > self.begun.get().0 + LOADED_MAX {
-            let stops_all = self.may_lack_hold(world);
-            let stopped = world.clients.iter_mut().filter(|c| stops_all || c.moves_leaders());
-            stopped.for_each(|client| client.making = false);
+        if end > self.begun.get().0 + LOADED_MAX && self.may_lack_hold(world) {
+            world.clients.iter_mut().for_each(|client| client.making = false);
         }
         if end > self.deadline.get() {
             self.fail(super::failure("the tool is still waiting for the brokers"));

@@ -31,7 +31,7 @@ use sordini_backup::disk::Disk;
 use sordini_backup::host::Host;
 use sordini_backup::import::{self, Target};
 use sordini_backup::restore::{Access, Plan, Point};
-use sordini_backup::{FORMAT_FILE, INCOMPLETE, cluster, single};
+use sordini_backup::{Blocked, FORMAT_FILE, INCOMPLETE, Remedy, cluster, single};
 use sordini_btree::BTreeSet;
 use sources::Sources;
 use std::cell::RefCell;
@@ -40,8 +40,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use takeover::Announced;
 
-/// The tolerance for a backup that deletions have outrun.
-const OUTRUN: &str = "a backup without the records that were deleted during it";
+/// The check of the offsets that a backup reports as deleted during it.
+const OUTRUN: &str = "shortfall_true";
 /// The new data directory.
 const TARGET: &str = "/new";
 /// A directory that looks like a log's, and is the operator's.
@@ -69,6 +69,10 @@ fn failure(what: impl Into<String>) -> Failure {
     Failure::new(RESTORED, what.into())
 }
 
+fn remedy(error: &anyhow::Error) -> Option<&Remedy> {
+    error.downcast_ref::<Blocked>().map(|blocked| &blocked.remedy)
+}
+
 fn tell(world: &mut World, line: impl FnOnce() -> String) {
     world.tell_as(Kind::Note, Actor::World, line);
 }
@@ -92,8 +96,10 @@ impl World {
             *self = fork;
             return Err(failure);
         }
+        if let Some(looks) = fork.looks.get(OUTRUN) {
+            self.looks.insert(OUTRUN, *looks);
+        }
         self.looks.insert(RESTORED, fork.looks.get(RESTORED).copied().unwrap_or_default());
-        self.ledger.tolerates(OUTRUN, fork.ledger.causes.tolerated.contains_key(OUTRUN));
         Ok(())
     }
 
@@ -240,7 +246,7 @@ impl Trial<'_> {
         &self,
         may_fail: bool,
         tool: &dyn Fn() -> anyhow::Result<()>,
-    ) -> Result<Option<(String, bool)>, Failure> {
+    ) -> Result<Option<(anyhow::Error, bool)>, Failure> {
         let Machine { files, chance, .. } = &self.machine;
         let trap = {
             let chance = &mut *chance.borrow_mut();
@@ -266,13 +272,14 @@ impl Trial<'_> {
         self.machine.start_clock();
         let may_die = may_fail && self.machine.odds(1, 4);
         self.machine.die_after.set(may_die.then(|| self.machine.below(20)));
-        let error = tool().err().map(|error| format!("{error:#}"));
+        let error = tool().err();
         let mishap = files.disarm();
         self.machine.failure.take().map_or(Ok(()), Err)?;
         if mishap == Some(Mishap::PowerLoss) || error.is_none() && self.machine.odds(2, 3) {
             files.crash(&mut chance.borrow_mut());
         }
         self.world(|world| {
+            let error = error.as_ref().map(|error| format!("{error:#}"));
             tell(world, || format!("a tool meets {mishap:?}, and fails with {error:?}"))
         });
         Ok(error.map(|error| (error, mishap.is_some())))
@@ -299,8 +306,8 @@ impl Trial<'_> {
         let (runs, mut has_backup) = (1 + self.machine.below(4), false);
         for run in 0.. {
             let (now, removed) = self.world(|world| (Promise::of(world), audit::removed(world)));
-            let is_outrun = |error: &str| {
-                error.contains("faster than they can be copied")
+            let is_outrun = |error: &anyhow::Error| {
+                remedy(error) == Some(&Remedy::SlowCompaction)
                     && self.world(|world| {
                         let may_be = self.tool == Tool::Backup && self.machine.may_lack_hold(world);
                         may_be && audit::removed(world) != removed
@@ -320,7 +327,7 @@ impl Trial<'_> {
                 }
                 Some((_, true)) => {}
                 Some((error, false)) if is_outrun(&error) => self.machine.stop_writers(),
-                Some((error, _)) => return Err(failure(format!("a backup failed: {error}"))),
+                Some((error, _)) => return Err(failure(format!("a backup failed: {error:#}"))),
             }
             if has_backup && run + 1 >= runs {
                 break;
@@ -340,12 +347,35 @@ impl Trial<'_> {
         let mut client = Client { machine: &self.machine, node: 0 };
         cluster::Cluster::reconnect(&mut client);
         let outcome = cluster::back_up(&self.machine, &mut client, dir, Duration::from_secs(30))?;
-        if let Some(shortfall) = outcome.shortfall() {
-            let world = &mut self.machine.world.borrow_mut();
-            world.ledger.tolerates(OUTRUN, true);
-            tell(world, || shortfall.clone());
+        let world = &mut self.machine.world.borrow_mut();
+        for (name, offsets) in &outcome.missing {
+            tell(world, || format!("the backup is outrun at {offsets:?} of {name}"));
+            world.looks.entry(OUTRUN).or_default().judge();
+            // A recreated topic has the same name.
+            let is_kept = world.ledger.incarnations.all.is_empty()
+                && audit::has_offset(world, name, offsets.end - 1);
+            anyhow::ensure!(!is_kept, "it lacks {offsets:?} of {name}, which were not deleted");
         }
         Ok(())
+    }
+
+    /// Runs a tool until the target is complete, or it fails without a passing fault.
+    fn fill_target(
+        &self,
+        mishaps: &mut u64,
+        tool: &dyn Fn() -> anyhow::Result<()>,
+    ) -> Result<Option<anyhow::Error>, Failure> {
+        let has = |name: &str| self.machine.files.stat(&Path::new(TARGET).join(name)).is_ok();
+        while let Some((error, is_explained)) = self.attempt(*mishaps > 0, tool)? {
+            if has("checkpoint/current") && !has(INCOMPLETE) {
+                break; // a broker would start from it, so it must be complete
+            } else if is_explained {
+                *mishaps -= 1;
+            } else if self.machine.false_listings.take() == 0 {
+                return Ok(Some(error));
+            }
+        }
+        Ok(None)
     }
 
     /// Restores or imports until the target is complete, and does what the errors advise. `None`
@@ -376,39 +406,23 @@ impl Trial<'_> {
                 Tool::Import => import::run(&self.machine, &dirs, &target).map(drop),
                 _ => self.execute(&|to, access| plan(&self.machine, &dirs, to, access), &target),
             };
-            let Some((error, is_explained)) = self.attempt(mishaps > 0, &tool)? else { break };
-            let has = |name| self.machine.files.stat(&target.data.join(name)).is_ok();
-            let empty = dirs
-                .iter()
-                .position(|dir| error.starts_with(&format!("{} is empty", dir.display())));
-            if has("checkpoint/current") && !has(INCOMPLETE) {
-                break; // a broker would start from it, so it must be complete
-            } else if is_explained {
-                mishaps -= 1;
-            } else if self.machine.false_listings.take() > 0 {
-                continue;
-            } else if error.contains("--force and --skip-damaged")
-                && self.has_losses()
-                && (self.access, target.skip_damaged) != (Access::Force, true)
-            {
-                (self.access, target.skip_damaged) = (Access::Force, true);
-            } else if self.insists(&error)
-                || error.contains("up with --force")
-                    && may_be_later
-                    && self.access == Access::TakeOver
-            {
-                self.access = Access::Force;
-            } else if error.contains("--skip-damaged") && harmful.is_some() && !target.skip_damaged
-            {
-                target.skip_damaged = true;
-            } else if error.contains("omit --take-over") {
-                self.access = Access::ReadOnly;
-            } else if let Some(at) = empty.filter(|_| dirs.len() > 1) {
-                dirs.remove(at);
-            } else if original.is_empty() || empty.is_some() && promise.is_empty() {
-                return Ok(None);
-            } else {
-                return Err(failure(format!("{:?} failed: {error}", self.tool)));
+            let Some(error) = self.fill_target(&mut mishaps, &tool)? else { break };
+            // A remedy that gives records up needs damage, and none may be asked for twice.
+            let before = (self.access, target.skip_damaged, dirs.len());
+            match remedy(&error) {
+                Some(Remedy::ForceAndSkipDamaged) if self.has_losses() => {
+                    (self.access, target.skip_damaged) = (Access::Force, true);
+                }
+                Some(Remedy::Force) if may_be_later => self.access = Access::Force,
+                Some(Remedy::SkipDamaged) if harmful.is_some() => target.skip_damaged = true,
+                Some(Remedy::OmitTakeOver) => self.access = Access::ReadOnly,
+                Some(Remedy::OmitDirectory(dir)) if dirs.len() > 1 => dirs.retain(|one| one != dir),
+                Some(Remedy::OmitDirectory(_)) if promise.is_empty() => return Ok(None),
+                _ if original.is_empty() => return Ok(None),
+                _ => {}
+            }
+            if before == (self.access, target.skip_damaged, dirs.len()) {
+                return Err(failure(format!("{:?} failed: {error:#}", self.tool)));
             }
         }
         // Of a missing file of Kafka's only a gap is left, which is listed but is no error.
@@ -474,7 +488,7 @@ mod tests {
         let is_outrun = |seed| {
             let outcome = run(&scenario, seed, Watch::default());
             assert!(outcome.failure.is_none(), "{:?}", outcome.failure);
-            outcome.report.tolerated.contains_key(OUTRUN)
+            outcome.report.looks.contains_key(OUTRUN)
         };
         assert!(scenario.all_seeds().any(is_outrun));
     }

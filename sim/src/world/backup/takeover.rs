@@ -83,13 +83,6 @@ impl Trial<'_> {
         both.filter(|offsets| !offsets.is_empty()).collect()
     }
 
-    /// Whether an error rightly asks for `--force`, because a lost claim may have silenced the cluster.
-    pub(super) fn insists(&self, error: &str) -> bool {
-        self.access == Access::TakeOver
-            && error.contains("may still be running")
-            && self.machine.store.borrow().losses.has(Kind::Claim)
-    }
-
     /// Plans a restore, keeps what it announces, and carries it out.
     pub(super) fn execute(&self, plan: &Planner<'_>, target: &Target) -> anyhow::Result<()> {
         let plan = plan(target, self.access)?;

@@ -8,6 +8,7 @@ use super::settings::Settings;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::world::{Actor, Kind, Node, World};
+use sordini_admin::remedy::Action;
 use sordini_core::base::balance::{Blocked, Goal, Obstacle, Plan, WhatIf};
 use sordini_core::metadata::{FeatureLevel, Metadata, NodeId};
 use sordini_core::seam::Now;
@@ -22,29 +23,6 @@ const STABLE: Nanos = SECOND;
 pub(super) const DISK_SLACK: u64 = 3;
 /// Only other files can fill so large a disk in a run, and then the limit does not apply.
 pub(super) const LARGE_DISK: u64 = 10 << 30;
-
-/// What an operator does about an obstacle, in this order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Remedy {
-    AddSpace,
-    RepairNodes,
-    /// Giving up records, or a setting, is a decision that this operator does not take.
-    Decide,
-}
-
-impl Remedy {
-    /// None if the obstacle claims to pass by itself.
-    fn of(blocked: &Blocked) -> Option<Remedy> {
-        use Obstacle::*;
-        match blocked.obstacle {
-            NoSpace => Some(Remedy::AddSpace),
-            NoNode | NoLeader | SharedCause | RackDown | Stalled | Lagging => {
-                Some(Remedy::RepairNodes)
-            }
-            _ => blocked.needs_operator().then_some(Remedy::Decide),
-        }
-    }
-}
 
 /// Something that needs a repair.
 struct Defect {
@@ -73,11 +51,15 @@ impl World {
             while let Some(remedy) = fork.await_repairs(patience, &applied)? {
                 fork.tell_as(Kind::Note, Actor::World, || format!("the operator: {remedy:?}"));
                 match remedy {
-                    Remedy::AddSpace => {
+                    Action::AddSpace => {
                         fork.nodes.iter_mut().for_each(|node| node.platter.capacity += 1 << 50);
                     }
-                    Remedy::RepairNodes => fork.heal(),
-                    Remedy::Decide => break,
+                    Action::StartNode | Action::RepairNode => {
+                        fork.heal();
+                        applied.extend([Action::StartNode, Action::RepairNode]);
+                    }
+                    // This operator gives up neither records nor settings.
+                    _ => break,
                 }
                 applied.push(remedy);
             }
@@ -106,8 +88,8 @@ impl World {
     fn await_repairs(
         &mut self,
         patience: Nanos,
-        applied: &[Remedy],
-    ) -> Result<Option<Remedy>, Failure> {
+        applied: &[Action],
+    ) -> Result<Option<Action>, Failure> {
         let (began, mut stable_since) = (self.now, self.now);
         while self.owes_repairs() {
             self.pause(PERIOD)?;
@@ -163,8 +145,8 @@ impl World {
     /// The first remedy that the controller asks for, or a defect for which it names none.
     fn next_remedy(
         &self,
-        applied: &[Remedy],
-    ) -> Option<Result<Option<Remedy>, (&'static str, String)>> {
+        applied: &[Action],
+    ) -> Option<Result<Option<Action>, (&'static str, String)>> {
         let metadata = self.leader(LogId::METADATA)?.shard.node().metadata();
         let (Plan { blocked, running, .. }, mut remedies) = (self.controller_plan()?, Vec::new());
         let fails = |check: &'static str, what: String| {
@@ -178,7 +160,8 @@ impl World {
             return Some(Ok(None));
         }
         for defect in self.short_partitions(metadata).into_iter().chain(self.full_disks(metadata)) {
-            let named = blocked.iter().filter(|one| defect.is_named_by(one)).filter_map(Remedy::of);
+            let named =
+                blocked.iter().filter(|one| defect.is_named_by(one)).filter_map(Action::unblocking);
             let Some(remedy) = named.filter(|remedy| !applied.contains(remedy)).min() else {
                 return fails(CHECK, defect.what);
             };

@@ -28,7 +28,9 @@ const DEGRADED_ONE_IN: u64 = 16;
 pub(super) struct Idle {
     appended: Option<(Nanos, LogId)>,
     pub uploaded_at: Nanos,
-    pub cleaned_at: Nanos,
+    cleaned_at: Nanos,
+    /// The cleaners' recent reads and writes. Checkpoints and removals follow within [`QUIET`].
+    cleanings: VecDeque<Nanos>,
     /// The totals before the first turn of each of the last seconds.
     samples: VecDeque<(Nanos, Totals)>,
 }
@@ -46,6 +48,12 @@ impl Idle {
         if log != LogId::METADATA || now > self.cleaned_at + QUIET {
             self.appended = Some((now, log));
         }
+    }
+
+    pub fn on_cleaning(&mut self, now: Nanos) {
+        while self.cleanings.pop_front_if(|at| *at + 2 * QUIET < now).is_some() {}
+        self.cleanings.push_back(now);
+        self.cleaned_at = now;
     }
 
     fn worked_at(&self) -> Nanos {
@@ -66,12 +74,10 @@ impl World {
         else {
             return Ok(());
         };
-        let is_cleaning = self.meter.idle.cleaned_at + QUIET >= at
-            || self.nodes.iter().any(|node| !node.jobs.is_empty());
-        if self.ledger.tolerates("a cleaner that works while the brokers are idle", is_cleaning) {
-            return Ok(());
-        }
         let mut totals = self.meter.totals;
+        let steps = self.meter.idle.cleanings.iter().filter(|step| **step + QUIET >= at).count();
+        let jobs: usize = self.nodes.iter().map(|node| node.jobs.len()).sum();
+        totals[Count::IdleCleanerSteps] += (steps + jobs) as u64;
         for (idle, all) in [
             (Count::IdleMessages, Count::Messages),
             (Count::IdleTurns, Count::Turns),

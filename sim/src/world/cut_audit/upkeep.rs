@@ -12,8 +12,6 @@ use sordini_core::partition::Partition;
 /// The scrub is throttled. With at most so many objects and bytes it reads all before the audit
 /// gives up.
 const SCRUBBED_MAX: (usize, usize) = (100, 50_000);
-/// The same for its listings, of which it reads one page in a task interval.
-const LISTED_MAX: usize = 1500;
 /// So many chunks of similar size make a merged one of eight times that size.
 const RUN: usize = 16;
 
@@ -67,8 +65,7 @@ impl World {
             objects.len() <= SCRUBBED_MAX.0
                 && objects.values().map(|o| o.len()).sum::<usize>() <= SCRUBBED_MAX.1
         };
-        let is_unlisted = !objects.contains_key(key) && objects.len() <= LISTED_MAX;
-        self.store.losses.is_lost(key) && (is_unlisted || is_small())
+        self.store.losses.is_lost(key) && (!objects.contains_key(key) || is_small())
     }
 
     fn unreplaced_tail(&self) -> Option<String> {

@@ -13,9 +13,12 @@ use crate::check::REMEDIED;
 use crate::failure::Failure;
 use crate::heap::MS;
 use crate::load::{unclean, wire};
-use crate::world::audit::{CLOSED, PATIENCE};
+use crate::world::audit::PATIENCE;
 use crate::world::auditor::{only, require};
+use crate::world::command::describe;
+use crate::world::statements::{CHECK, remedies};
 use crate::world::{Actor, Death, Kind, World};
+use sordini_admin::remedy::Action;
 use sordini_core::metadata::Metadata;
 use sordini_core::metadata::Resource;
 use sordini_core::metadata::settings::DELETION_PROTECTION;
@@ -24,11 +27,6 @@ use sordini_log::LogId;
 use sordini_raft::consensus::Configuration;
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
-use sordini_wire::message::Message;
-use sordini_wire::message::delete_records::{
-    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
-};
-use sordini_wire::message::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use sordini_wire::message::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -38,9 +36,6 @@ use sordini_wire::message::produce::ProduceResponse;
 use sordini_wire::primitive::{Str, Uuid};
 
 const GROUP: &str = "after-the-remedy";
-const UNCLEAN: i8 = 1;
-/// DeleteRecords' name for the high watermark.
-const ALL_RECORDS: i64 = -1;
 /// A trimmed log may keep its last segment, and have begun another.
 const SEGMENTS_LEFT: usize = 2;
 
@@ -106,17 +101,11 @@ impl World {
         let plain = replicas.filter(|p| p.log != LogId::METADATA).filter(is_plain);
         let trimmed: Vec<Named> = plain.map(|p| (Str::from(&*p.name), p.index, p.log)).collect();
         self.narrate("trims the topics of", incident.node);
-        for (name, partition_index, _) in trimmed.iter().cloned() {
-            let all = DeleteRecordsPartition {
-                partition_index,
-                offset: ALL_RECORDS,
-                ..Default::default()
-            };
-            let topics =
-                vec![DeleteRecordsTopic { name, partitions: vec![all], ..Default::default() }];
-            let request = DeleteRecordsRequest { topics, timeout_ms: 5000, ..Default::default() };
-            self.query(REMEDIED, (&request, 2), |r: DeleteRecordsResponse| {
-                require(only(only(r.topics)?.partitions)?.error_code)
+        for named @ (name, index, _) in &trimmed {
+            let line = format!("topic trim {name} --partition {index} --before end --execute");
+            self.insist(REMEDIED, |world| {
+                let exit = world.command(&line)?;
+                Ok((exit.code != 0 && world.is_listed(named)).then(|| describe(&line, &exit)))
             })?;
         }
         let end = self.now + PATIENCE;
@@ -208,52 +197,33 @@ impl World {
         Ok(())
     }
 
-    /// `sordini cluster recover --stopped ID --execute`, until each partition has a new leader.
+    /// False once a workload's last request has deleted the topic.
+    fn is_listed(&self, (name, index, log): &Named) -> bool {
+        let listed = self.newest_metadata().map(|all| all.topic(name)?.partition(*index));
+        listed.is_none_or(|found| found.is_some_and(|partition| partition.log == *log))
+    }
+
+    /// Holds the unclean elections that `cluster check` advises, until each partition has a leader.
     fn recover_partitions(&mut self, lost: &[Named], id: u32) -> Result<(), Failure> {
-        let end = self.now + PATIENCE;
-        loop {
-            let is_offline = |(name, index, log): &&Named| {
-                let metadata = self.newest_metadata();
-                let listed = metadata.map(|all| all.topic(name).and_then(|t| t.partition(*index)));
-                let is_listed = listed.is_none_or(|found| found.is_some_and(|p| p.log == *log));
+        self.insist(REMEDIED, |world| {
+            let is_offline = |named: &&Named| {
                 // The survivor of two may not have noticed yet that it leads nobody.
-                let leader = self.leader(*log).map(|node| &node.shard.node().partitions()[log]);
+                let log = named.2;
+                let leader = world.leader(log).map(|node| &node.shard.node().partitions()[&log]);
                 let members = leader.map(|p| &p.replicated.replica.hard().configuration);
-                is_listed
-                    && members.is_none_or(|set| !self.nodes[id as usize].up && !survives(set, id))
+                world.is_listed(named)
+                    && members.is_none_or(|set| !world.nodes[id as usize].up && !survives(set, id))
             };
-            let named = |(topic, index, _): &Named| TopicPartitions {
-                topic: topic.clone(),
-                partitions: vec![*index],
-                ..Default::default()
-            };
-            let offline: Vec<TopicPartitions> = lost.iter().filter(is_offline).map(named).collect();
-            let Some(first) = offline.first() else { return Ok(()) };
-            if self.now > end {
-                let what = format!(
-                    "`cluster recover` gives {}-{} no leader",
-                    first.topic, first.partitions[0]
-                );
-                return Err(Failure {
-                    story: self.troubled_replicas(),
-                    ..Failure::new(REMEDIED, what)
-                });
+            let Some((name, index, _)) = lost.iter().find(is_offline) else { return Ok(None) };
+            let (mut line, mut exit) = (CHECK.to_owned(), world.command(CHECK)?);
+            let mut named = remedies(&exit, "problems").into_iter().map(|(_, remedy)| remedy);
+            if let Some(remedy) = named.find(|remedy| remedy.action == Action::Recover) {
+                let command = remedy.command.unwrap_or_default();
+                line = format!("{command} --stopped {id} --execute --timeout 2");
+                exit = world.command(&line)?;
             }
-            if let Some(controller) = self.leader(LogId::METADATA).map(|node| node.id) {
-                let mut request = ElectLeadersRequest {
-                    election_type: UNCLEAN,
-                    topic_partitions: Some(offline),
-                    timeout_ms: 2000,
-                    ..Default::default()
-                };
-                request.confirm_stopped([id as i32]);
-                let conn = self.connect(None, controller);
-                let response = self.ask(conn, &request, 2, ElectLeadersRequest::API_KEY);
-                self.hang_up(conn);
-                response.err().filter(|failure| failure.check != CLOSED).map_or(Ok(()), Err)?;
-            }
-            self.pause(300 * MS)?;
-        }
+            Ok(Some(format!("{name}-{index} has no leader, and {}", describe(&line, &exit))))
+        })
     }
 
     /// All replicas are in sync again, every partition takes a record, and a group commits.

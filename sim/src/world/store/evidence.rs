@@ -19,7 +19,7 @@ const RACE: Nanos = SECOND / 2;
 pub(super) struct Evidence {
     /// When each was last read while it was intact.
     intact_at: BTreeMap<String, Nanos>,
-    /// Those of which any read has returned the right bytes.
+    /// Those that were read intact: in full, or as a replacement before it was listed.
     readable: BTreeSet<String>,
     /// Those from before a restore, which this cluster's disks need never have had.
     pub inherited: BTreeSet<String>,
@@ -40,7 +40,10 @@ impl World {
             return Ok(());
         };
         let rest = stored.get(at as usize..).unwrap_or_default();
-        if matches!(result, Ok(StoreOk::Bytes(read)) if !read.is_empty() && rest.starts_with(read))
+        let least = if store.listed.1.contains(key) { stored.len() } else { 1 };
+        if let Ok(StoreOk::Bytes(read)) = result
+            && read.len() >= least
+            && rest.starts_with(read)
         {
             store.evidence.readable.insert(key.into());
         }

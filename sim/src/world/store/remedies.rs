@@ -1,29 +1,20 @@
-//! What the operator does about losses that stay: `sordini store move`, `skip` and `clean`.
+//! The operator of a store that has lost objects runs the remedies that `sordini store status`
+//! names. The commands must announce all that they give up, and nothing that is intact.
 
 use crate::check::TIERS;
 use crate::failure::Failure;
-use crate::heap::{MS, SECOND};
+use crate::heap::{Nanos, SECOND};
 use crate::ledger::Part;
-use crate::load::wire;
-use crate::routing::Destination;
 use crate::store::objects::{self, Kind};
-use crate::world::audit::{CLOSED, PATIENCE};
-use crate::world::{Actor, World};
-use sordini_core::base::store_status::{ChunkRange, StoreCommand, StoreReply, Tagged};
-use sordini_core::metadata::remote::Owner;
-use sordini_core::metadata::{FeatureLevel, Metadata, PartitionId};
-use sordini_wire::message::Message;
-use sordini_wire::message::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
+use crate::world::World;
+use crate::world::command::describe;
+use crate::world::statements::{Records, STATEMENTS, STATUS, items, remedies};
+use sordini_admin::remedy::Action;
+use sordini_core::metadata::remote::{Chunk, Owner};
+use sordini_core::metadata::{FeatureLevel, PartitionId};
 
-/// How often a command is run again if its error says so, or a failover has interrupted it.
-const RUNS_MAX: u32 = 50;
-
-/// A reply, or the message of an error.
-type Reply = Result<StoreReply, String>;
-
-fn failed(command: &str, reply: &Reply) -> Failure {
-    Failure::new(TIERS, format!("`store {command}` ends with {reply:?}"))
-}
+/// The operator takes so long to react. A skip relies on a check of the last 2 s.
+const REACTION: Nanos = 3 * SECOND;
 
 impl World {
     /// After the faults: makes the cluster whole again, if the scenario has such an operator.
@@ -32,117 +23,129 @@ impl World {
         if !self.store.is_remedied || !losses.has(Kind::Claim) && !losses.has(Kind::Chunk) {
             return Ok(());
         }
+        self.pause(REACTION)?;
+        self.recover()?;
         // The commands need feature level 4, and a claim that was once committed.
-        if self.controller_metadata()?.is_none_or(|m| m.feature_level() < FeatureLevel::CUSTODY)
-            || self.store.owner == 0
-        {
+        let (home, claim) = (&self.nodes[self.home(0) as usize], self.store.owner);
+        let level = home.shard.node().metadata().feature_level();
+        if !home.listening || level < FeatureLevel::CUSTODY || claim == 0 {
             self.store.recover();
             return Ok(());
         }
-        if self.store.losses.is_lost(&Owner::key(self.store.owner)) {
-            self.move_store()?;
-        }
+        let (mut announced, mut is_whole) = (self.listed_records(|_, chunk| chunk.is_gap()), false);
         self.store.is_skipping = true;
-        self.skip_lost_chunks()?;
+        while !is_whole {
+            self.insist(STATEMENTS, |world| {
+                let lost = world.lost_records();
+                let stall = match world.has_claim() {
+                    true => world.first_unreadable(&lost)?.map(|at| format!("{at:?} are lost")),
+                    false => Some("the claim is lost".to_owned()),
+                };
+                is_whole = stall.is_none();
+                let Some(stall) = stall else { return Ok(None) };
+                Ok(world.run_remedies(&mut announced)?.map(|said| format!("{stall}, and {said}")))
+            })?;
+        }
         self.store.is_skipping = false;
-        Ok(())
+        let gaps = self.listed_records(|_, chunk| chunk.is_gap());
+        if let Some(gap) = gaps.iter().find(|gap| !announced.iter().any(|all| all.contains(gap))) {
+            return Err(Failure::new(STATEMENTS, format!("{gap:?} were given up without a word")));
+        }
+        if self.store.owner > claim { self.clean_store() } else { Ok(()) }
     }
 
-    fn move_store(&mut self) -> Result<(), Failure> {
-        let (number, mut reply) = (self.store.owner, Ok(StoreReply::Done));
-        for _ in 0..RUNS_MAX {
-            // The nodes have yet to notice the loss.
-            self.pause(200 * MS)?;
-            reply = self.store_command(StoreCommand::PlanMove)?;
-            if let Ok(StoreReply::Move { job, missing, .. }) = &reply {
-                let (job, local_starts) = (*job, self.accept_losses(missing)?);
-                reply = self.store_command(StoreCommand::Execute { job, local_starts })?;
-            }
-            let has_claim = self.store.intact(&Owner::key(self.store.owner)).is_some();
-            match &reply {
-                Ok(StoreReply::Done) if has_claim && self.store.owner == number => return Ok(()),
-                Ok(StoreReply::Done) if has_claim => return self.clean_store(),
-                Ok(StoreReply::Done) => {}
-                Err(why)
-                    if why.contains("nothing of this cluster") && self.store.is_unrelated() =>
-                {
-                    self.store.recover();
-                    // An interrupted move may have committed a claim that this store lacks.
-                    let claim = self.controller_metadata()?.and_then(|m| m.store_owner());
-                    if claim.is_none_or(|claim| claim.number == number) {
-                        return Ok(());
+    fn has_claim(&self) -> bool {
+        self.store.intact(&Owner::key(self.store.owner)).is_some()
+    }
+
+    /// The records of the listed chunks that the store has lost.
+    pub(in crate::world) fn lost_records(&self) -> Vec<Records> {
+        let lost = Vec::from_iter(self.store.losses.keys().filter_map(|key| objects::name_of(key)));
+        self.listed_records(|place, chunk| !chunk.is_gap() && lost.contains(&(place, chunk.name)))
+    }
+
+    fn listed_records(&self, is_wanted: impl Fn(PartitionId, &Chunk) -> bool) -> Vec<Records> {
+        let mut all = Vec::new();
+        for (place, log) in &self.store.logs {
+            let Some(start) = log.start else { continue };
+            let chunks = self.store.listing.chunks_from(*place, start).iter();
+            all.extend(chunks.filter(|chunk| is_wanted(*place, chunk)).map(|chunk| Records {
+                topic: log.name.clone(),
+                partition: place.1,
+                offsets: chunk.name.base.0.max(start)..chunk.next.0,
+            }));
+        }
+        all
+    }
+
+    /// Returns the last output, unless a remedy has succeeded.
+    fn run_remedies(&mut self, announced: &mut Vec<Records>) -> Result<Option<String>, Failure> {
+        let status = self.command(STATUS)?;
+        let mut said = Some(describe(STATUS, &status));
+        for (_, remedy) in remedies(&status, "problems") {
+            let line = format!("{} --json --timeout 10", remedy.command.unwrap_or_default());
+            match remedy.action {
+                Action::MoveStore => return self.move_store(&line, announced),
+                Action::SkipChunk => {
+                    let exit = self.command(&format!("{line} --yes"))?;
+                    let plan = exit.json();
+                    announced.extend(Records::read(&plan));
+                    let key = plan["key"].as_str().unwrap_or_default();
+                    if exit.code == 0 && self.store.listed.1.contains(key) {
+                        let what = format!("the chunk stays, but {}", describe(&line, &exit));
+                        return Err(Failure::new(STATEMENTS, what));
                     }
+                    said = said.and((exit.code != 0).then(|| describe(&line, &exit)));
                 }
-                Err(why) if self.may_pass(why) => {}
-                _ => break,
+                _ => {}
             }
         }
-        Err(failed("move", &reply))
+        Ok(said)
     }
 
-    /// Checks the preview of a move, and returns where the leaders' disks begin.
-    fn accept_losses(
+    fn move_store(
         &mut self,
-        missing: &[ChunkRange],
-    ) -> Result<Vec<(String, i32, u64)>, Failure> {
-        let mut starts = Vec::new();
-        for ChunkRange { topic, partition, from, to, .. } in missing {
-            let mut places = self.store.logs.iter().filter(|(_, log)| log.name == *topic);
-            let losses = &self.store.losses;
-            if !places.any(|(place, _)| losses.covers((place.0, *partition), *from..*to)) {
-                let what =
-                    format!("a move gives up {from}..{to} of {topic}-{partition} needlessly");
-                return Err(Failure::new(TIERS, what));
-            }
-            // Without its first chunks, a log starts later.
-            for topic in Vec::from_iter(self.ledger.named(topic)) {
-                self.ledger.ask_start(Part { topic, partition: *partition }, Some(*to as i64));
-            }
-            let to = Destination::Leader(topic.clone(), *partition);
-            let leader = self.server_of(&to)?.map(|id| self.nodes[id as usize].shard.node());
-            let nodes = leader.into_iter().chain(self.sole_node());
-            let mut replicas = nodes.flat_map(|node| node.partitions().values());
-            let replica = replicas.find(|p| (&*p.name, p.index) == (topic.as_str(), *partition));
-            starts.extend(replica.map(|p| (topic.clone(), *partition, p.start().0)));
+        line: &str,
+        announced: &mut Vec<Records>,
+    ) -> Result<Option<String>, Failure> {
+        let preview = self.command(&format!("{line} --dry-run"))?;
+        if preview.code != 0 && self.store.is_unrelated() {
+            self.store.recover();
         }
-        Ok(starts)
-    }
-
-    fn sole_node(&self) -> Option<&sordini_core::node::Node> {
-        (!self.scenario.cluster).then(|| self.nodes[0].shard.node())
-    }
-
-    /// Those that a replica may still have are left to the repair.
-    fn skip_lost_chunks(&mut self) -> Result<(), Failure> {
-        let is_listed = |key: &&String| self.store.listed.1.contains(*key);
-        let lost: Vec<String> = self.store.losses.keys().filter(is_listed).cloned().collect();
-        for key in lost {
-            for run in 0.. {
-                // The controller may have rebuilt it.
-                if !self.store.losses.is_lost(&key) {
-                    break;
-                }
-                let Some((topic, place, offset)) = self.last_offset_of(&key)? else { break };
-                let (partition, key) = (place.1, Some(key.clone()));
-                let reply =
-                    self.store_command(StoreCommand::Skip { topic, partition, offset, key })?;
-                match reply {
-                    Ok(StoreReply::Chunk { .. }) => break,
-                    _ if run < RUNS_MAX => self.pause(100 * MS)?,
-                    _ => return Err(failed("skip", &reply)),
-                }
+        let plan = preview.json();
+        if plan["needed"] != true {
+            return Ok(Some(describe(line, &preview)));
+        }
+        for missing in items(&plan["missing"]).iter().filter_map(Records::read) {
+            self.accept_loss(&missing)?;
+            announced.push(missing);
+        }
+        let exit = self.command(&format!("{line} --accept-data-loss --yes"))?;
+        match (exit.json()["executed"] == true, describe(line, &exit)) {
+            (true, said) if !self.has_claim() => {
+                Err(Failure::new(STATEMENTS, format!("the claim is lost, but {said}")))
             }
+            (is_executed, said) => Ok((!is_executed).then_some(said)),
+        }
+    }
+
+    fn accept_loss(&mut self, missing: &Records) -> Result<(), Failure> {
+        let (Records { topic, partition, offsets }, store) = (missing, &self.store);
+        let mut places = store.logs.iter().filter(|(_, log)| log.name == *topic);
+        let kept = self.listed_records(|place, chunk| {
+            let key = chunk.name.key(place);
+            store.losses.is_lost(&key) && store.has_all_parts(&key)
+        });
+        if !places.any(|(place, _)| store.losses.covers((place.0, *partition), offsets.clone()))
+            || kept.iter().any(|records| missing.contains(records))
+        {
+            return Err(Failure::new(TIERS, format!("a move gives up {missing:?} needlessly")));
+        }
+        // Without its first chunks, a log starts later.
+        for topic in Vec::from_iter(self.ledger.named(topic)) {
+            self.ledger.ask_start(Part { topic, partition: *partition }, Some(offsets.end as i64));
         }
         Ok(())
-    }
-
-    /// The topic, the partition and the last offset of a listed chunk that has left the disks.
-    fn last_offset_of(&mut self, key: &str) -> Result<Option<(String, PartitionId, u64)>, Failure> {
-        let (place, name) = objects::name_of(key).expect("a manifest has listed it");
-        let chunk = self.controller_metadata()?.and_then(|all| all.manifest(place)?.object(name));
-        let end = chunk.map(|chunk| chunk.next.0);
-        let both = self.starts_of(place).zip(end).filter(|((.., local), end)| end <= local);
-        Ok(both.map(|((topic, ..), end)| (topic, place, end - 1)))
     }
 
     /// Deletes what is left over. Nothing that is needed may go with it.
@@ -150,77 +153,21 @@ impl World {
         let is_due = |key: &&String| self.store.is_left_over(key) && !Kind::Claim.has(key);
         let all = self.store.bucket.objects.keys().filter(|key| !self.store.is_foreign(key));
         let left_over: Vec<String> = all.filter(is_due).cloned().collect();
-        let mut reply = Ok(StoreReply::Done);
         self.store.is_cleaned = true;
-        for _ in 0..RUNS_MAX {
-            let mut is_all = false;
-            reply = self.store_command(StoreCommand::PlanClean)?;
-            if let Ok(StoreReply::Clean { job, more, .. }) = reply {
-                reply =
-                    self.store_command(StoreCommand::Execute { job, local_starts: Vec::new() })?;
-                is_all = more == 0;
-            }
-            match &reply {
-                Ok(StoreReply::Done) if is_all => {
-                    let mut keys = left_over.iter();
-                    return match keys.find(|key| self.store.bucket.objects.contains_key(*key)) {
-                        Some(key) => {
-                            Err(Failure::new(TIERS, format!("`store clean` leaves {key}")))
-                        }
-                        None => Ok(()),
-                    };
-                }
+        self.insist(TIERS, |world| {
+            let is_damaged =
+                world.store.losses.has(Kind::Everything) || world.may_lack_partitions();
+            let line =
+                format!("store clean --yes --json{}", if is_damaged { " --force" } else { "" });
+            let exit = world.command(&line)?;
+            if exit.code != 0 || exit.json()["postponed"] != 0 {
                 // It waits for a recovery point.
-                Ok(StoreReply::Waiting { .. }) if self.may_lack_cuts() => return Ok(()),
-                Ok(StoreReply::Done) => self.pause(SECOND)?,
-                // The scrub has yet to find an unreadable chunk.
-                Err(why) if why.contains("failing") && !self.store.losses.failing.is_empty() => {}
-                Err(why) if self.may_pass(why) => {}
-                _ => break,
+                return Ok((!world.may_lack_cuts()).then(|| describe(&line, &exit)));
             }
-        }
-        Err(failed("clean", &reply))
-    }
-
-    /// Whether an error advises another attempt, or is that of a request which a fault has delayed.
-    fn may_pass(&self, why: &str) -> bool {
-        let since = self.now.saturating_sub(SECOND);
-        why.contains("again") || why.contains("cannot reach") && self.was_store_troubled(since)
-    }
-
-    fn controller_metadata(&mut self) -> Result<Option<&Metadata>, Failure> {
-        let controller = self.server_of(&Destination::Any)?;
-        Ok(controller.map(|id| &**self.nodes[id as usize].shard.node().metadata()))
-    }
-
-    /// Sends a command to the controller, and follows its job until it has a plan or has ended.
-    fn store_command(&mut self, mut command: StoreCommand) -> Result<Reply, Failure> {
-        let end = self.now + PATIENCE;
-        loop {
-            let node = self.server_of(&Destination::Any)?.unwrap_or(0);
-            let (conn, unknown_tags) = (self.connect(None, node), command.to_tags());
-            let request =
-                UpdateFeaturesRequest { timeout_ms: 10_000, unknown_tags, ..Default::default() };
-            let body = self.ask(conn, &request, 1, UpdateFeaturesRequest::API_KEY);
-            self.hang_up(conn);
-            let reply = match body {
-                Err(failure) if failure.check == CLOSED => None,
-                body => {
-                    let response: UpdateFeaturesResponse = wire::decoded(&mut body?, 1)?;
-                    let why = response.error_message.as_deref().unwrap_or_default().to_owned();
-                    let reply = StoreReply::from_tags(&response.unknown_tags).ok_or(why);
-                    // REQUEST_TIMED_OUT and NOT_CONTROLLER.
-                    (!matches!(response.error_code, 7 | 41)).then_some(reply)
-                }
-            };
-            self.tell(Actor::World, || format!("the operator's {command:?} gets {reply:?}"));
-            match reply {
-                _ if self.now > end => return Ok(reply.unwrap_or(Err("no response".into()))),
-                Some(Ok(StoreReply::Working { job, .. })) => command = StoreCommand::Poll { job },
-                None | Some(Ok(StoreReply::Waiting { .. })) => {}
-                Some(reply) => return Ok(reply),
+            match left_over.iter().find(|key| world.store.bucket.objects.contains_key(*key)) {
+                Some(key) => Err(Failure::new(TIERS, format!("`store clean` leaves {key}"))),
+                None => Ok(None),
             }
-            self.pause(100 * MS)?;
-        }
+        })
     }
 }

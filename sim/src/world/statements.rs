@@ -1,0 +1,289 @@
+//! The check `statements_true`: what the commands say of a cluster holds.
+//!
+//! Nothing here predicts what they should say. "Healthy" must be true, a record that cannot be read
+//! must be reported, and a problem that stays needs a remedy for which some fault is the cause.
+//! Nodes need time to notice things, so a statement fails only if it stays wrong.
+
+use super::audit::{CLOSED, PATIENCE};
+use super::command::describe;
+use super::{Node, World};
+use crate::failure::Failure;
+use crate::heap::{MS, Nanos, SECOND};
+use crate::ledger::Views;
+use crate::load::wire;
+use crate::process::Exit;
+use crate::store::objects::Kind;
+use serde_json::Value;
+use sordini_admin::remedy::{Action, Remedy};
+use sordini_core::metadata::{FeatureLevel, NodeId};
+use sordini_log::LogId;
+use sordini_wire::batch::walk;
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::Message;
+use sordini_wire::message::fetch::{FetchRequest, FetchResponse};
+use std::ops::Range;
+
+pub(super) const STATEMENTS: &str = "statements_true";
+pub(super) const CHECK: &str = "cluster check --json --timeout 2";
+pub(super) const STATUS: &str = "store status --json --timeout 2";
+/// After so many fetches without a record or a storage error, the log ends in a gap.
+const FETCHES_MAX: u32 = 100;
+
+/// Offsets of a partition.
+#[derive(Clone, Debug)]
+pub(super) struct Records {
+    pub topic: String,
+    pub partition: i32,
+    pub offsets: Range<u64>,
+}
+
+impl Records {
+    /// As the commands print them.
+    pub fn read(value: &Value) -> Option<Records> {
+        let offsets = value["start_offset"].as_u64()?..value["end_offset"].as_u64()?;
+        let (topic, partition) = (value["topic"].as_str()?, value["partition"].as_i64()?);
+        Some(Records { topic: topic.into(), partition: partition as i32, offsets })
+    }
+
+    pub fn contains(&self, other: &Records) -> bool {
+        (&self.topic, self.partition) == (&other.topic, other.partition)
+            && self.offsets.start <= other.offsets.start
+            && other.offsets.end <= self.offsets.end
+    }
+}
+
+pub(super) fn items(array: &Value) -> &[Value] {
+    array.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// The remedies for a command's `problems` or `warnings`, each with the node that it concerns.
+pub(super) fn remedies(exit: &Exit, list: &str) -> Vec<(Option<u64>, Remedy)> {
+    let read = |issue: &Value| {
+        Some((issue["node"].as_u64(), serde_json::from_value(issue["remedy"].clone()).ok()?))
+    };
+    items(&exit.json()[list]).iter().filter_map(read).collect()
+}
+
+impl World {
+    /// Repeats `attempt`, with growing pauses, until it finds nothing wrong.
+    pub(super) fn insist(
+        &mut self,
+        check: &'static str,
+        mut attempt: impl FnMut(&mut World) -> Result<Option<String>, Failure>,
+    ) -> Result<(), Failure> {
+        let (end, mut pause) = (self.now + PATIENCE, 100 * MS);
+        loop {
+            let is_last = self.now > end;
+            match attempt(self)? {
+                None => break,
+                Some(wrong) if is_last => return Err(Failure::new(check, wrong)),
+                Some(_) => self.pause(pause)?,
+            }
+            pause = (2 * pause).min(2 * SECOND);
+        }
+        self.looks.entry(check).or_default().judge();
+        Ok(())
+    }
+
+    /// At rest, in a fork. `views` are what the final audit has read.
+    pub(super) fn audit_statements(&mut self, views: &Views) -> Result<(), Failure> {
+        if !self.scenario.cluster && (self.nodes.len() > 1 || !self.nodes[0].listening) {
+            return Ok(());
+        }
+        let mut suspects = self.lost_records();
+        for (part, view) in views {
+            let topic = &self.ledger.topics[usize::from(part.topic.0)].name;
+            suspects.extend(view.refused.chunk_by(|a, b| a + 1 == *b).map(|run| Records {
+                topic: topic.clone(),
+                partition: part.partition,
+                offsets: run[0] as u64..run[0] as u64 + 1,
+            }));
+        }
+        // An intact lone node has little to say, and is audited at thousands of crash points.
+        if !self.scenario.cluster && !self.ledger.is_tiered && suspects.is_empty() {
+            return Ok(());
+        }
+        for suspect in &suspects {
+            self.insist(STATEMENTS, |world| world.unreported_loss(suspect))?;
+        }
+        self.insist(STATEMENTS, |world| {
+            let unreadable = world.first_unreadable(&suspects)?;
+            let exit = world.command(CHECK)?;
+            let named = remedies(&exit, "problems");
+            let wrong = match exit.code {
+                0 => world.outage().or(unreadable.map(|lost| format!("{lost:?} are unreadable"))),
+                _ if named.is_empty() => Some("it names no remedy".to_owned()),
+                _ => (named.iter().find(|(_, remedy)| !world.has_cause(remedy.action)))
+                    .map(|(_, remedy)| format!("no fault calls for {remedy:?}")),
+            };
+            Ok(wrong.map(|wrong| format!("{wrong}, but {}", describe(CHECK, &exit))))
+        })?;
+        self.insist(STATEMENTS, World::blocked_upgrade)
+    }
+
+    /// While a fault stays, in a fork: a cluster with an outage is not called healthy.
+    pub(super) fn check_outage_reported(&mut self) -> Result<(), Failure> {
+        self.insist(STATEMENTS, |world| {
+            let Some(outage) = world.outage() else { return Ok(None) };
+            let is_healthy = world.command(CHECK)?.code == 0;
+            Ok(is_healthy.then(|| format!("{outage}, but `cluster check` exits with 0")))
+        })
+    }
+
+    /// A registered node that is down, or a log without a leader.
+    fn outage(&self) -> Option<String> {
+        let Some(controller) = self.leader(LogId::METADATA) else {
+            return self.scenario.cluster.then(|| "there is no controller".into());
+        };
+        let metadata = controller.shard.node().metadata();
+        let is_down = |n: &&Node| !n.up && metadata.nodes().contains_key(&NodeId(n.id as i32));
+        let mut logs = metadata.topics().flat_map(|topic| &topic.partitions).map(|p| p.log);
+        let offline = logs.find(|log| self.scenario.cluster && self.leader(*log).is_none());
+        (self.members().find(is_down).map(|node| format!("node {} is down", node.id)))
+            .or(offline.map(|log| format!("{} has no leader", self.partition_name(log))))
+    }
+
+    /// Whether the faults can have left something behind that needs this action.
+    fn has_cause(&self, action: Action) -> bool {
+        match action {
+            Action::AddSpace => self.nodes.iter().any(|node| node.platter.capacity < 1 << 30),
+            Action::StartNode => self.nodes.iter().any(|node| !node.listening),
+            Action::Recover => self.may_have_lost_replicas() || self.may_lack_partitions(),
+            Action::Trim => self.has_harmed_a_disk() || self.scenario.image.is_some(),
+            Action::Upgrade | Action::MoveStore | Action::RestoreObject | Action::SkipChunk => {
+                self.store.losses.has(Kind::Everything)
+            }
+            // A node's marks outlast their cause, and settings are the scenario's.
+            _ => true,
+        }
+    }
+
+    fn unreported_loss(&mut self, suspect: &Records) -> Result<Option<String>, Failure> {
+        let Some(lost) = self.unreadable(suspect)? else { return Ok(None) };
+        let exit = self.command(STATUS)?;
+        let status = exit.json();
+        let mut reported = items(&status["findings"]).iter().filter_map(Records::read);
+        // Nobody looks for lost objects in a store that is not the cluster's.
+        let is_reported = reported.any(|records| records.contains(&lost))
+            || items(&status["problems"]).iter().any(|issue| issue["kind"] == "store_unusable");
+        Ok((!is_reported)
+            .then(|| format!("{lost:?} are unreadable, but {}", describe(STATUS, &exit))))
+    }
+
+    /// An upgrade takes effect on all nodes, or the command shows a node that prevents it.
+    fn blocked_upgrade(&mut self) -> Result<Option<String>, Failure> {
+        const UPGRADE: &str = "cluster features --upgrade --yes --json --timeout 2";
+        let lowest = |world: &World| {
+            let serving = world.members().filter(|node| node.listening);
+            serving.map(|node| u64::from(node.shard.node().metadata().feature_level().0)).min()
+        };
+        if lowest(self).is_none_or(|level| level == u64::from(FeatureLevel::LATEST.0)) {
+            return Ok(None);
+        }
+        let exit = self.command(UPGRADE)?;
+        if exit.code == 0 {
+            let level = exit.json()["to"].as_u64();
+            let what = "the upgrade that `cluster features` has confirmed";
+            return self
+                .run_until(PATIENCE, STATEMENTS, what, |w| lowest(w) >= level)
+                .map(|()| None);
+        }
+        let shown = self.command("cluster features --json")?.json();
+        let nodes = items(&shown["nodes"]);
+        let is_mixed = nodes.iter().any(|node| node["max_level"] != nodes[0]["max_level"]);
+        Ok((!is_mixed).then(|| describe(UPGRADE, &exit)))
+    }
+
+    /// Waits for convergence. A stall is a failure, unless `cluster check` asks for space.
+    pub fn converge_with_operator(&mut self, within: Nanos) -> Result<(), Failure> {
+        match self.converge(within) {
+            Err(stall) if stall.check == "converged" && self.add_requested_space()? => {
+                self.converge(within)
+            }
+            converged => converged,
+        }
+    }
+
+    /// Doubles the full disks that `cluster check` names. Returns whether one has grown.
+    #[deprecated = "it hides a failure; use `converge_with_operator`"]
+    pub fn enlarge_exhausted_disks(&mut self) -> bool {
+        self.add_requested_space().unwrap_or(false)
+    }
+
+    /// Doubles each small disk that is full, if `cluster check` names its node. That no placement
+    /// would have avoided this is a matter for `repair_explained`. Returns whether one has grown.
+    pub(super) fn add_requested_space(&mut self) -> Result<bool, Failure> {
+        let is_full = |world: &World, id: &u32| {
+            let node = &world.nodes[*id as usize];
+            node.up
+                && world.scenario.disk_bytes_of(*id) == Some(node.platter.capacity)
+                && node.platter.counts.full > 0
+                && node.platter.free() < world.scenario.storage.journal.file_bytes
+        };
+        let (end, mut has_grown) = (self.now + 10 * SECOND, false);
+        loop {
+            let full = Vec::from_iter((0..self.scenario.nodes).filter(|id| is_full(self, id)));
+            if full.is_empty() || self.now > end {
+                return Ok(has_grown);
+            }
+            let exit = self.command(CHECK)?;
+            let named = [remedies(&exit, "problems"), remedies(&exit, "warnings")].concat();
+            for id in full {
+                let node = &mut self.nodes[id as usize];
+                let is_own = |(at, remedy): &(Option<u64>, Remedy)| {
+                    at.is_none_or(|at| at == u64::from(id)) && remedy.action <= Action::StartNode
+                };
+                // One that cannot start has only its log to say so.
+                if !node.listening || named.iter().any(is_own) {
+                    (node.platter.capacity, has_grown) = (2 * node.platter.capacity, true);
+                }
+            }
+            self.pause(700 * MS)?;
+        }
+    }
+
+    pub(super) fn first_unreadable(&mut self, all: &[Records]) -> Result<Option<Records>, Failure> {
+        all.iter().find_map(|records| self.unreadable(records).transpose()).transpose()
+    }
+
+    /// Reads records from their leader. Returns the first that gets a storage error.
+    fn unreadable(&mut self, records: &Records) -> Result<Option<Records>, Failure> {
+        let Records { topic, partition, offsets } = records;
+        let (mut at, mut fetches) = (offsets.start, 0);
+        while fetches < FETCHES_MAX {
+            self.run_until(PATIENCE, "liveness", "the election of all leaders", World::is_led)?;
+            let metadata = self.nodes[self.home(0) as usize].shard.node().metadata();
+            let log = metadata.topic(topic).and_then(|t| t.partition(*partition)).map(|p| p.log);
+            let Some((log, leader)) = log.and_then(|log| Some((log, self.leader(log)?))) else {
+                return Ok(None);
+            };
+            let (node, led) = (leader.id, &leader.shard.node().partitions()[&log]);
+            at = at.max(led.log_start().0);
+            if at >= offsets.end.min(led.end().0) {
+                return Ok(None);
+            }
+            let request = wire::fetch(topic, *partition, at as i64, 100_000, 0);
+            let conn = self.connect(None, node);
+            let response = self.ask(conn, &request, 10, FetchRequest::API_KEY);
+            self.hang_up(conn);
+            let response: FetchResponse = match response {
+                Err(failure) if failure.check == CLOSED => FetchResponse::default(),
+                response => wire::decoded(&mut response?, 10)?,
+            };
+            let data = response.responses.first().and_then(|topic| topic.partitions.first());
+            if data.is_some_and(|data| data.error_code == ErrorCode::KAFKA_STORAGE_ERROR.0) {
+                return Ok(Some(Records { offsets: at..at + 1, ..records.clone() }));
+            }
+            let bytes =
+                data.and_then(|data| data.records.as_ref()?.contiguous()).unwrap_or_default();
+            let ends = walk(&bytes).map_while(Result::ok).map(|one| one.batch.next_offset() as u64);
+            if let Some(end) = ends.last().filter(|end| *end > at) {
+                (at, fetches) = (end, 0);
+            } else {
+                fetches += 1;
+                self.pause(20 * MS)?;
+            }
+        }
+        Ok(None)
+    }
+}
