@@ -81,7 +81,7 @@ check_tarball() {
     serve bin/sordini
 }
 
-# Unpacked, to leave this system alone. tests/deployment/image installs it with dpkg.
+# Unpacked, to leave this system alone. tests/deployment installs it with dpkg.
 check_deb() {
     local deb
     deb=$(one "$packages"/sordini_*_"$debian_cpu".deb)

@@ -58,7 +58,7 @@ fn a_cluster_of_three_machines_survives_the_loss_of_one() {
 fn the_instances_of_the_unit_are_confined_like_the_service() {
     let lines = |name: &str| {
         let unit = fs::read_to_string(root().join("package").join(name)).expect("the unit");
-        let own = ["#", "Description=", "ExecStart", "StateDirectory=", "BindPaths=", "User="];
+        let own = ["#", "Description=", "ExecStart", "BindPaths=", "User="];
         let shared = unit.lines().filter(|line| !own.iter().any(|key| line.starts_with(key)));
         Vec::from_iter(shared.map(str::to_owned))
     };

@@ -15,8 +15,7 @@ fn the_service_starts_with_what_the_package_brings() {
     let data = dir.path().join("data");
     let here = start
         .replace("/etc/sordini/server.properties", config.to_str().expect("text"))
-        .replace("${SORDINI_DATA}", "/var/lib/sordini")
-        .replace("/var/lib/sordini", data.to_str().expect("text"));
+        .replace("${SORDINI_DATA}", data.to_str().expect("text"));
     let mut command = Command::new(env!("CARGO_BIN_EXE_sordini"));
     let (mut child, line) = serve(command.args(here.split(' ')).args(["--listen", "127.0.0.1:0"]));
     child.kill().expect("it runs");

@@ -56,6 +56,7 @@ def make(release: Release) -> list[Path]:
         data = {
             CONFIG: File((ROOT / "package/server.properties").read_bytes(), 0o640),
             "usr/bin/sordini": program(binary.path),
+            "usr/lib/sordini/prepare-data": program(ROOT / "package/prepare-data"),
             "usr/lib/systemd/system/sordini.service": copy(ROOT / "package/sordini.service"),
             "usr/lib/systemd/system/sordini@.service": copy(ROOT / "package/sordini@.service"),
             "usr/share/bash-completion/completions/sordini": release.completion("bash"),

@@ -13,6 +13,7 @@ def make(release: Release) -> list[Path]:
     for name in ("server.properties", "sordini.service", "sordini@.service"):
         documents[name] = copy(ROOT / "package" / name)
     shared = {
+        "lib/sordini/prepare-data": program(ROOT / "package/prepare-data"),
         "share/bash-completion/completions/sordini": release.completion("bash"),
         "share/fish/vendor_completions.d/sordini.fish": release.completion("fish"),
         "share/zsh/site-functions/_sordini": release.completion("zsh"),
