@@ -4,7 +4,7 @@ set -euo pipefail
 
 tool=${0##*/}
 declare -A option=()
-configs=() operands=()
+configs=() properties=() operands=()
 
 fail() { echo "$tool: $*" >&2; exit 1; }
 
@@ -38,9 +38,11 @@ parse() {
                 shift
                 value=$1
             fi
-            # Of all options, only a topic's --config can be repeated.
-            if [[ $name == --config ]]; then
+            # Only these can be repeated.
+            if [[ $name =~ ^--(config|property|reader-property)$ ]]; then
                 configs+=("$value")
+            elif [[ $name =~ ^--(command|producer)-property$ ]]; then
+                properties+=("--command-property=$value")
             elif has "$name"; then
                 refuse "$name is given twice"
             fi
@@ -51,6 +53,7 @@ parse() {
 }
 
 has() { [[ -n ${option[$1]+set} ]]; }
+need() { has "$1" || refuse "$1 is missing"; }
 
 # The value of the first of these options that is given.
 value() {
@@ -69,6 +72,7 @@ connect() {
     # Kafka's tools ignore a listener's name before ://, and take an empty host for localhost.
     connection=("--broker=$(sed -E 's|[^,]*://||g; s/(^|,):/\1localhost:/g' <<< "$1")")
     [[ -z ${2:-} ]] || connection+=("--command-config=$2")
+    connection+=("${properties[@]}")
 }
 
 run() { sordini "$@" "${connection[@]}"; }
