@@ -10,7 +10,7 @@ runs:
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
         apt-get update -qq
         apt-get install -y -qq --no-install-recommends chromium debootstrap default-jdk-headless \
-          iproute2 jq kcat maven postgresql procps python3-dev python3-venv
+          iproute2 jq kcat maven postgresql procps python3-dev python3-pip python3-venv
         rustup toolchain install --no-self-update
     - uses: actions/setup-go@v6
       with: {go-version: stable, cache: false}

@@ -77,6 +77,9 @@ def prepare() -> tuple[Path, Path]:
         probe = f"nsenter --user --target {holder} unshare --net --pid --fork --mount-proc true"
         if said := subprocess.getoutput(probe):
             raise UnavailableError(f"the test machine needs namespaces of its own: {said}")
+    HOME.mkdir(parents=True, exist_ok=True)
+    if subprocess.check_output(["stat", "-fc%T", HOME]).startswith(b"overlay"):
+        raise UnavailableError("the test machine needs a SORDINI_MACHINE_DIR that is on no overlay")
     return tree.debian(), tree.conda()
 
 

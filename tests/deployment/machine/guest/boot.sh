@@ -49,6 +49,8 @@ link set lo up
 link add node0 up type bridge
 address add $address/24 dev node0
 END
+# Clients must not occupy the ports that package/compose.yml publishes.
+echo 40000 65000 > /proc/sys/net/ipv4/ip_local_port_range
 echo node > /etc/hostname
 echo "nameserver $address" > /etc/resolv.conf
 printf '%s\n' {127.0.0.1,::1}\ localhost "$address node" > /etc/hosts
