@@ -11,8 +11,6 @@ use std::time::{Duration, Instant};
 
 /// A quarter of an ordinary cloud volume.
 const BYTES_PER_S: u64 = 32 << 20;
-/// The journal will need the result, so they may always write this many times what it writes.
-const JOURNAL_FACTOR: u64 = 16;
 /// A journal that has written nothing for so long is idle, or waits for this very write.
 const IDLE: Duration = Duration::from_millis(10);
 /// Bytes of a checkpoint that are written at once.
@@ -29,10 +27,21 @@ pub(crate) fn is_background(op: &DiskOp) -> bool {
     }
 }
 
+/// The journal will need the result, so the write may always be this many times as fast.
+fn journal_factor(kind: &OpKind) -> u64 {
+    match kind {
+        // The first file is small.
+        OpKind::Create { file: FileName::Journal(..=2), .. } => 16,
+        // The ring grows to four times what is used.
+        OpKind::Create { .. } => 4,
+        _ => 8,
+    }
+}
+
 impl Shared {
     pub(crate) fn background_thread(&self) {
         while let Some(DiskOp { kind, done }) = self.background.take() {
-            let mut pace = Pace::new(&self.journal_bytes, Instant::now());
+            let mut pace = Pace::new(&self.journal_bytes, journal_factor(&kind), Instant::now());
             let result = match kind {
                 OpKind::Create { file, len } => {
                     store::create(&self.files, &file, len, |bytes| pace.wait(bytes))
@@ -75,6 +84,7 @@ struct Pace<'a> {
     journal_bytes: &'a AtomicU64,
     /// Its last value.
     seen: u64,
+    factor: u64,
     /// Until when the journal counts as in use.
     idle_at: Instant,
     /// The bytes that the journal's own have earned.
@@ -84,9 +94,9 @@ struct Pace<'a> {
 }
 
 impl Pace<'_> {
-    fn new(journal_bytes: &AtomicU64, now: Instant) -> Pace<'_> {
+    fn new(journal_bytes: &AtomicU64, factor: u64, now: Instant) -> Pace<'_> {
         let seen = journal_bytes.load(Ordering::Relaxed);
-        Pace { journal_bytes, seen, idle_at: now, credit: 0, began: now }
+        Pace { journal_bytes, seen, factor, idle_at: now, credit: 0, began: now }
     }
 
     /// Pauses after a chunk of this size.
@@ -99,7 +109,7 @@ impl Pace<'_> {
     fn may_go_on(&mut self, bytes: u64, now: Instant) -> bool {
         let total = self.journal_bytes.load(Ordering::Relaxed);
         if total > self.seen {
-            self.credit += JOURNAL_FACTOR * (total - self.seen);
+            self.credit += self.factor * (total - self.seen);
             (self.seen, self.idle_at) = (total, now + IDLE);
         }
         let due = self.began + Duration::from_micros(bytes * 1_000_000 / BYTES_PER_S);
@@ -119,7 +129,7 @@ mod tests {
     fn a_chunk_waits_only_beside_a_journal_that_fills_slowly() {
         let pause_ms = |journal_bytes_per_ms| {
             let (journal, began) = (AtomicU64::new(7), Instant::now());
-            let mut pace = Pace::new(&journal, began);
+            let mut pace = Pace::new(&journal, 16, began);
             (0..100).find(|ms| {
                 journal.fetch_add(journal_bytes_per_ms, Ordering::Relaxed);
                 pace.may_go_on(CHUNK_BYTES as u64, began + Duration::from_millis(*ms))
