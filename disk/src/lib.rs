@@ -23,7 +23,7 @@
 //! clients.
 //!
 //! Completions wait in a queue; [`RealDisk::completions`] drains it, and `wake` is called when it
-//! stops being empty, from whichever thread that happens on.
+//! has one to act on, from whichever thread that happens on.
 
 mod background;
 mod checked;
@@ -157,7 +157,7 @@ impl RealDisk {
     /// Opens the data directory `dir`, making it where it is missing, and starts the threads. Also
     /// raises the process's soft limit of open files to its hard one.
     ///
-    /// `wake` is called whenever the queue of completions stops being empty; it must be cheap and must
+    /// `wake` is called whenever the queue of completions gets one to act on; it must be cheap and must
     /// not call back into the disk.
     pub fn open(
         dir: &Path,
@@ -374,7 +374,7 @@ impl Shared {
             let begun = Instant::now();
             let (done, result) = job.run(&self.files);
             self.slow_sync.store(begun.elapsed() > SLOW_SYNC, Ordering::Relaxed);
-            self.answer(done, result);
+            self.completions.wake(self.completions.add_sync(self.completion(done, result)));
             self.syncs.finish();
         }
     }

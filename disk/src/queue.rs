@@ -2,10 +2,10 @@
 //!
 //! Waking a thread on another CPU costs about 20 us, more than most writes to a page cache. So a
 //! lane's queue notifies only when somebody sleeps on it, a whole turn's operations enter under one
-//! lock, and the completions wake the loop only when it may have gone to sleep: when their queue
-//! goes from empty to non-empty.
+//! lock, and the completions wake the loop only when it may have gone to sleep: for the first one
+//! that it can act on.
 
-use sordini_log::disk::Completion;
+use sordini_log::disk::{Completion, Done};
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 
@@ -120,8 +120,28 @@ impl<T> Queue<T> {
 
 /// Answers on their way to the loop.
 pub(crate) struct Completions {
-    answers: Mutex<Vec<Completion>>,
+    answers: Mutex<Answers>,
     wake: Arc<dyn Fn() + Send + Sync>,
+}
+
+#[derive(Default)]
+struct Answers {
+    items: Vec<Completion>,
+    /// Whether the loop was woken for any of them.
+    has_woken: bool,
+    /// The syncs of segment writes that are under way.
+    syncs: Vec<Done>,
+}
+
+impl Answers {
+    /// Returns whether the loop must be woken.
+    fn push(&mut self, answer: Completion) -> bool {
+        let wakes =
+            !self.has_woken && (answer.result.is_err() || !self.syncs.contains(&answer.done));
+        self.has_woken |= wakes;
+        self.items.push(answer);
+        wakes
+    }
 }
 
 /// Says that the loop may sleep and must be woken.
@@ -130,22 +150,35 @@ pub(crate) struct MustWake(bool);
 
 impl Completions {
     pub(crate) fn new(wake: Arc<dyn Fn() + Send + Sync>) -> Completions {
-        Completions { answers: Mutex::new(Vec::new()), wake }
+        Completions { answers: Mutex::default(), wake }
     }
 
     /// Adds an answer; [`Completions::wake`] must follow, after whatever the loop should find done.
     pub(crate) fn add(&self, answer: Completion) -> MustWake {
-        let mut answers = self.answers.lock().expect("a disk thread panicked");
-        answers.push(answer);
-        MustWake(answers.len() == 1)
+        MustWake(self.lock().push(answer))
     }
 
     /// The same for several answers.
     pub(crate) fn append(&self, more: &mut Vec<Completion>) -> MustWake {
-        let mut answers = self.answers.lock().expect("a disk thread panicked");
-        let was_empty = answers.is_empty();
-        answers.append(more);
-        MustWake(was_empty)
+        let mut answers = self.lock();
+        MustWake(more.drain(..).fold(false, |must, answer| answers.push(answer) | must))
+    }
+
+    /// A sync has begun, and [`Completions::add_sync`] will follow. The core can do nothing for its
+    /// segment write until then, so the other successful operations of that write wake nobody.
+    pub(crate) fn expect_sync(&self, done: Done) {
+        if matches!(done, Done::Segment { .. }) {
+            self.lock().syncs.push(done);
+        }
+    }
+
+    /// Like [`Completions::add`], for the answer of such a sync.
+    pub(crate) fn add_sync(&self, answer: Completion) -> MustWake {
+        let mut answers = self.lock();
+        if let Some(at) = answers.syncs.iter().position(|done| *done == answer.done) {
+            answers.syncs.swap_remove(at);
+        }
+        MustWake(answers.push(answer))
     }
 
     /// Wakes the loop if it needs that.
@@ -157,7 +190,13 @@ impl Completions {
 
     /// Moves all answers to the end of `into`.
     pub(crate) fn drain(&self, into: &mut Vec<Completion>) {
-        into.append(&mut self.answers.lock().expect("a disk thread panicked"));
+        let mut answers = self.lock();
+        answers.has_woken = false;
+        into.append(&mut answers.items);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Answers> {
+        self.answers.lock().expect("a disk thread panicked")
     }
 }
 
@@ -179,6 +218,27 @@ mod tests {
         assert_eq!(queue.take(), Some(2));
         queue.finish();
         assert!(queue.lock().should_wake(0), "nobody runs");
+    }
+
+    #[test]
+    fn the_last_sync_of_a_segment_write_wakes_the_loop_for_all_of_it() {
+        use sordini_log::disk::{DiskError, DiskErrorKind, DiskOk, SegmentStep};
+        use sordini_log::{Generation, LogId};
+        let generation = Generation { boot: 1, cut: 0 };
+        let done = Done::Segment { log: LogId(1), generation, step: SegmentStep::Made };
+        let ok = || Completion { done, result: Ok(DiskOk::Unit) };
+        let error = DiskError { kind: DiskErrorKind::Io, detail: String::new() };
+        let (completions, mut all) = (Completions::new(Arc::new(|| ())), Vec::new());
+        completions.expect_sync(done);
+        completions.expect_sync(done);
+        assert!(completions.add(Completion { done, result: Err(error) }).0);
+        completions.drain(&mut all);
+        assert!(!completions.append(&mut vec![ok()]).0);
+        assert!(!completions.add_sync(ok()).0);
+        assert!(completions.add_sync(ok()).0);
+        completions.drain(&mut all);
+        assert_eq!(all.len(), 4);
+        assert!(completions.add(ok()).0, "its syncs have overtaken it");
     }
 
     #[test]

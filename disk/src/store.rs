@@ -29,7 +29,7 @@ pub(crate) struct SyncJob {
     open: Arc<Open>,
     /// What is written before, and where.
     write: Option<(u64, Data)>,
-    done: Done,
+    pub(crate) done: Done,
 }
 
 impl SyncJob {

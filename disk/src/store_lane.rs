@@ -43,6 +43,9 @@ impl Shared {
             };
             let is_last = self.store.len() == 0;
             is_root_synced = syncs_root && !is_last && matches!(ran, Ran::Over(_, Ok(_)));
+            if let Ran::Syncing(job) = &ran {
+                self.completions.expect_sync(job.done);
+            }
             match ran {
                 Ran::Over(done, result) => {
                     collected.completions.push(self.completion(done, result));
