@@ -1,6 +1,7 @@
 # Prometheus alert rules for Sordini. Scrape each cluster as one job; see docs/monitoring.md.
 # Each link to the runbook is relative to the repository. To point it at your own copy:
 #   sed 's|_url: docs/|_url: https://HOST/docs/|' alerts.yml
+# After a change, copy this file to package/helm/sordini/files.
 groups:
   - name: sordini-availability
     rules:

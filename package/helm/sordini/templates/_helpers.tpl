@@ -1,3 +1,8 @@
+{{/*
+`helm upgrade --reuse-values` takes the defaults of the earlier chart, so every template must work
+without the values that were added since.
+*/}}
+
 {{/* Short enough for the suffixes of pods, services and revision labels. */}}
 {{- define "sordini.name" -}}
 {{- $suffix := ternary "" "-sordini" (contains "sordini" .Release.Name) -}}
@@ -10,9 +15,21 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
 {{- define "sordini.labels" -}}
-{{ include "sordini.selector" . }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- $own := dict
+  "app.kubernetes.io/version" .Chart.AppVersion "app.kubernetes.io/managed-by" .Release.Service -}}
+{{ merge (include "sordini.selector" . | fromYaml) $own (.Values.commonLabels | default dict)
+  | toYaml }}
+{{- end }}
+
+{{/* The Jobs' pods must not count as nodes. */}}
+{{- define "sordini.jobSelector" -}}
+app.kubernetes.io/name: sordini-job
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{/* Names an upgrade. Under `helm template`, only the values tell two apart. */}}
+{{- define "sordini.revision" -}}
+{{ list .Values .Chart.Version .Release.Revision | toJson | sha256sum | trunc 8 }}
 {{- end }}
 
 {{/* The DNS domain of the pods. */}}
@@ -35,15 +52,20 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $tag }}{{ with $digest }}@{{ . }}{{ end }}
 {{- end }}
 
-{{- define "sordini.voters" -}}
+{{- define "sordini.founders" -}}
 {{- $founders := int .Values.founders -}}
 {{- $replicas := int .Values.replicas -}}
 {{- if or (lt $founders 1) (and (ne $replicas 0) (lt $replicas $founders)) -}}
 {{- fail "founders: expected at least 1, and no more than replicas unless that is 0" -}}
-{{- else if and (eq $founders 1) (gt $replicas 1) -}}
-{{- fail "founders: 1 is a single broker, which no node can join" -}}
+{{- else if and (eq $founders 1) (eq $replicas 2) -}}
+{{- fail "replicas: a single broker grows to at least 3, since 2 nodes tolerate no failure" -}}
 {{- end -}}
-{{- range $id := until $founders -}}
+{{- /* A lone founder that lost its volume would found a second cluster. */ -}}
+{{ and (eq $founders 1) (gt $replicas 1) | ternary 3 $founders }}
+{{- end }}
+
+{{- define "sordini.voters" -}}
+{{- range $id := include "sordini.founders" . | int | until -}}
 {{ if $id }},{{ end }}{{ $id }}@{{ include "sordini.name" $ }}-{{ $id }}.
 {{- include "sordini.domain" $ }}:9093
 {{- end -}}
@@ -57,73 +79,56 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 
 {{/* The Secret with client.properties, if one is needed. */}}
 {{- define "sordini.clientSecret" -}}
-{{- if and .Values.sasl.mechanisms (not .Values.clientSecret) -}}
-{{- fail "sasl.mechanisms needs clientSecret, with which a terminating pod checks the cluster" -}}
-{{- else if .Values.clientSecret -}}
+{{- if .Values.clientSecret -}}
 {{ .Values.clientSecret }}
-{{- else if .Values.tls.secret -}}
+{{- else if and .Values.sasl.mechanisms (not .Values.sasl.adminSecret) -}}
+{{- fail "sasl.mechanisms needs clientSecret or sasl.adminSecret, with which the pods log in" -}}
+{{- else if and .Values.tls.secret (not .Values.sasl.adminSecret) -}}
 {{ include "sordini.name" . }}-client
 {{- end -}}
 {{- end }}
 
-{{/* All broker configuration, as the variables that the image's start script reads. */}}
-{{- define "sordini.config" -}}
-{{- $tls := "/etc/sordini/tls" -}}
-{{- $peers := ternary "PLAINTEXT" "SSL" (empty .Values.tls.secret) -}}
-{{- $own := dict
-  "node.id" "$(POD_INDEX)"
-  "log.dirs" "/var/lib/sordini/data"
-  "listeners" "CLIENT://:9092,CONTROLLER://:9093"
-  "advertised.listeners" (printf "CLIENT://$(POD_NAME).%s:9092" (include "sordini.domain" .))
-  "listener.security.protocol.map"
-    (printf "CLIENT:%s,CONTROLLER:%s" (include "sordini.protocol" .) $peers)
-  "controller.listener.names" "CONTROLLER"
-  "controller.quorum.voters" (include "sordini.voters" .) -}}
-{{- with .Values.sasl.mechanisms -}}
-  {{- $_ := set $own "sasl.enabled.mechanisms" (join "," .) -}}
-{{- end -}}
-{{- if .Values.tls.secret -}}
-  {{- $_ := set $own "ssl.truststore.location" (print $tls "/ca.crt") -}}
-  {{- if .Values.tls.keystore -}}
-    {{- $_ := set $own "ssl.keystore.location" (print $tls "/" .Values.tls.keystore) -}}
-  {{- else -}}
-    {{- $class := "org.apache.kafka.common.config.provider.DirectoryConfigProvider" -}}
-    {{- $_ := set $own "config.providers" "dir" -}}
-    {{- $_ := set $own "config.providers.dir.class" $class -}}
-    {{- $_ := set $own "ssl.keystore.key" (printf "${dir:%s:tls.key}" $tls) -}}
-    {{- $_ := set $own "ssl.keystore.certificate.chain" (printf "${dir:%s:tls.crt}" $tls) -}}
-  {{- end -}}
-{{- end -}}
-{{- $store := .Values.tieredStorage | default dict -}}
-{{- if compact (values $store) -}}
-  {{- if not (regexMatch "^(s3|az|gs)://" (toString $store.url)) -}}
-    {{- fail "tieredStorage.url: expected s3://BUCKET/PREFIX, or the same with az:// or gs://" -}}
-  {{- else if and $store.region (not (hasPrefix "s3://" $store.url)) -}}
-    {{- fail "tieredStorage.region: only s3:// has one" -}}
-  {{- else if and $store.account (not (hasPrefix "az://" $store.url)) -}}
-    {{- fail "tieredStorage.account: only az:// has one" -}}
-  {{- end -}}
-  {{- $_ := set $own "remote.log.storage.system.enable" "true" -}}
-  {{- $_ := set $own "remote.log.storage.url" $store.url -}}
-{{- end -}}
-{{- range $key, $value := .Values.config -}}
-  {{- if hasKey $own $key -}}
-    {{- fail (printf "config: the chart sets %s itself" $key) -}}
-  {{- else if or (kindIs "map" $value) (kindIs "slice" $value) -}}
-    {{- fail (printf "config.%s: expected one value; with --set, write dots as \\." $key) -}}
-  {{- else if kindIs "float64" $value -}}
-    {{- /* A values file has only floats, which are exact below 2^53. */ -}}
-    {{- if eq $value (float64 "9223372036854775807") -}}
-      {{- $value = "9223372036854775807" -}}
-    {{- else if ge (maxf $value (mulf $value -1)) (float64 "9007199254740992") -}}
-      {{- fail (printf "config.%s: quote it, since Helm rounds a number this large" $key) -}}
-    {{- end -}}
-  {{- end -}}
-  {{- /* As JSON, since Helm would print a large number with an exponent. */ -}}
-  {{- $_ := set $own $key (ternary $value (toJson $value) (kindIs "string" $value)) -}}
-{{- end -}}
-{{- range $key, $value := $own }}
-- name: KAFKA_{{ $key | replace "_" "__" | replace "-" "___" | replace "." "_" | upper }}
-  value: {{ $value | quote }}
-{{- end -}}
+{{- define "sordini.tokenSecret" -}}
+{{ .Values.http.tokenSecret | default (print (include "sordini.name" .) "-http") }}
+{{- end }}
+
+{{/* The enabled mechanisms that take a password, separated by spaces. */}}
+{{- define "sordini.passwordMechanisms" -}}
+{{ join "," .Values.sasl.mechanisms | upper | nospace | splitList ","
+  | compact | join " " | replace "OAUTHBEARER" "" | replace "  " " " | trim }}
+{{- end }}
+
+{{/* The client.properties of the pods, unless clientSecret has one. It lacks the password. */}}
+{{- define "sordini.clientProperties" -}}
+security.protocol={{ include "sordini.protocol" . }}
+{{- if .Values.tls.secret }}
+ssl.truststore.location=/etc/sordini/tls/ca.crt
+{{- $keys := pick (.Values.config | default dict)
+  "ssl.client.auth" "listener.name.client.ssl.client.auth" }}
+{{- if values $keys | join "," | lower | contains "required" }}
+{{- if .Values.tls.keystore }}
+ssl.keystore.location=/etc/sordini/tls/{{ .Values.tls.keystore }}
+{{- else }}
+ssl.certificate.location=/etc/sordini/tls/tls.crt
+ssl.key.location=/etc/sordini/tls/tls.key
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if .Values.sasl.adminSecret }}
+sasl.mechanism={{ include "sordini.passwordMechanisms" . | splitList " " | first }}
+sasl.username=admin
+{{- end }}
+{{- end }}
+
+{{/* Shell commands that write those properties with the password. */}}
+{{- define "sordini.login" -}}
+export SORDINI_COMMAND_CONFIG=/tmp/client.properties
+write_login() {
+  echo {{ include "sordini.clientProperties" . | squote }} > /tmp/login
+  {{- if .Values.sasl.adminSecret }}
+  echo "sasl.password=$(cat /etc/sordini/admin/password)" >> /tmp/login
+  {{- end }}
+  cmp -s /tmp/login $SORDINI_COMMAND_CONFIG || mv /tmp/login $SORDINI_COMMAND_CONFIG
+}
+write_login
 {{- end }}

@@ -22,3 +22,6 @@ spec:
     {{- else }}
     - ports: [{port: 9092}, {port: 9080}]
     {{- end }}
+    {{- if (.Values.external).type }}
+    - ports: [{port: 9094}]
+    {{- end }}

@@ -12,7 +12,7 @@ data:
   token: {{ dig "data" "token" (randAlphaNum 32 | b64enc) $existing | quote }}
   metrics-token: {{ dig "data" "metrics-token" (randAlphaNum 32 | b64enc) $existing | quote }}
 {{- end }}
-{{- if and .Values.tls.secret (not .Values.clientSecret) }}
+{{- if and (include "sordini.clientSecret" .) (not .Values.clientSecret) }}
 ---
 apiVersion: v1
 kind: Secret
@@ -21,6 +21,5 @@ metadata:
   labels: {{- include "sordini.labels" . | nindent 4 }}
 stringData:
   client.properties: |
-    security.protocol=SSL
-    ssl.truststore.location=/etc/sordini/tls/ca.crt
+    {{- include "sordini.clientProperties" . | nindent 4 }}
 {{- end }}

@@ -4,6 +4,7 @@ kind: Service
 metadata:
   name: {{ include "sordini.name" . }}-nodes
   labels: {{- include "sordini.labels" . | nindent 4 }}
+    sordini/service: nodes
 spec:
   clusterIP: None
   # Nodes become ready only after they have found each other by these names.
@@ -20,6 +21,9 @@ kind: Service
 metadata:
   name: {{ include "sordini.name" . }}
   labels: {{- include "sordini.labels" . | nindent 4 }}
+  {{- with .Values.serviceAnnotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
   selector: {{- include "sordini.selector" . | nindent 4 }}
   ports:

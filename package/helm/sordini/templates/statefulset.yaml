@@ -1,84 +1,121 @@
+{{- include "sordini.checkValues" . }}
 {{- $name := include "sordini.name" . }}
-{{- $clientSecret := include "sordini.clientSecret" . }}
-{{- /* With --reuse-values, a release from an older chart lacks it. */}}
+{{- $secrets := include "sordini.secrets" . | fromYaml }}
 {{- $store := .Values.tieredStorage | default dict }}
-{{- $vendor := get (dict "s3" "AWS" "az" "AZURE" "gs" "GOOGLE") (trunc 2 (toString $store.url)) }}
+{{- $external := .Values.external | default dict }}
+{{- $locates := or .Values.rackLabel $external.type }}
+{{- $scheme := empty .Values.http.tls | ternary "HTTP" "HTTPS" }}
+{{- $selector := dict "matchLabels" (include "sordini.selector" . | fromYaml) }}
+{{- $labels := merge (include "sordini.labels" . | fromYaml) (.Values.podLabels | default dict) }}
+{{- if and (hasPrefix "az" (toString $store.url)) .Values.serviceAccountName }}
+  {{- /* AKS gives a workload identity only to pods with this label. */}}
+  {{- $_ := set $labels "azure.workload.identity/use" "true" }}
+{{- end }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector }}
+{{- if eq .Values.antiAffinity "preferred" }}
+  {{- $term = dict "weight" 100 "podAffinityTerm" $term }}
+{{- else if ne .Values.antiAffinity "required" }}
+  {{- fail "antiAffinity: expected required or preferred" }}
+{{- end }}
+{{- $affinity := dict "podAntiAffinity"
+  (dict (print .Values.antiAffinity "DuringSchedulingIgnoredDuringExecution") (list $term)) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
   labels: {{- include "sordini.labels" . | nindent 4 }}
+    sordini/revision: {{ include "sordini.revision" . | quote }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-nodes
   # No node is ready before the others run, so pods must not wait for each other.
   podManagementPolicy: Parallel
   minReadySeconds: 10
-  selector:
-    matchLabels: {{- include "sordini.selector" . | nindent 6 }}
+  selector: {{ toJson $selector }}
+  # A cluster's template does not depend on `replicas`, so scaling restarts no pod.
   template:
     metadata:
-      labels: {{- include "sordini.labels" . | nindent 8 }}
-        {{- if and (eq $vendor "AZURE") .Values.serviceAccountName }}
-        # AKS gives a workload identity only to pods with this label.
-        azure.workload.identity/use: "true"
-        {{- end }}
+      labels: {{- toYaml $labels | nindent 8 }}
       annotations: {{- toYaml .Values.podAnnotations | nindent 8 }}
     spec:
-      # The hook's wait, one more attempt, and the broker's own 30 s.
+      {{- include "sordini.podFields" . | nindent 6 }}
+      # The wait for the stop lease, the broker's own 30 s, and a margin.
       terminationGracePeriodSeconds: {{ add .Values.safeStopSeconds 75 }}
-      {{- with .Values.serviceAccountName }}
+      {{- with .Values.serviceAccountName | default (and $locates $name) }}
       serviceAccountName: {{ . | quote }}
       {{- end }}
       automountServiceAccountToken: false
-      # A service named kafka-... would add variables that look like configuration keys.
-      enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
-      imagePullSecrets: {{- toYaml .Values.image.pullSecrets | nindent 8 }}
-      nodeSelector: {{- toYaml .Values.nodeSelector | nindent 8 }}
-      tolerations: {{- toYaml .Values.tolerations | nindent 8 }}
-      topologySpreadConstraints: {{- toYaml .Values.topologySpreadConstraints | nindent 8 }}
-      affinity:
-        podAntiAffinity:
-          {{- if eq .Values.antiAffinity "required" }}
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{- include "sordini.selector" . | nindent 18 }}
-          {{- else if eq .Values.antiAffinity "preferred" }}
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: {{- include "sordini.selector" . | nindent 20 }}
-          {{- else }}
-          {{- fail "antiAffinity: expected required or preferred" }}
-          {{- end }}
+      affinity: {{ include "sordini.override" (list $affinity .Values.affinity) }}
+      topologySpreadConstraints:
+        {{- if and .Values.rackLabel (not .Values.topologySpreadConstraints) }}
+        - topologyKey: {{ .Values.rackLabel | quote }}
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: {{ toJson $selector }}
+        {{- else }}
+        {{- toYaml .Values.topologySpreadConstraints | nindent 8 }}
+        {{- end }}
+      {{- if $locates }}
+      initContainers:
+        - name: locate
+          {{- include "sordini.containerFields" . | nindent 10 }}
+          command: [sordini, kubernetes, locate, /tmp]
+          args:
+            - --machine=$(MACHINE)
+            {{- with .Values.rackLabel }}
+            - --rack-label={{ . }}
+            {{- end }}
+            {{- if $external.type }}
+            - --service={{ $name }}-external-$(POD_INDEX)
+            {{- if $external.host }}
+            - {{ print "--host=" $external.host | replace "{id}" "$(POD_INDEX)" | quote }}
+            {{- else if $external.addressType }}
+            - --address-type={{ $external.addressType }}
+            {{- else if eq $external.type "NodePort" }}
+            - --host=$(MACHINE_IP)
+            {{- end }}
+            {{- end }}
+          env:
+            - name: POD_INDEX
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
+            - {name: MACHINE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            - {name: MACHINE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+            # A changed Service may have another address, which only a new pod looks up.
+            - name: SERVICE_DIGEST
+              {{- $fields := list $external.type $external.nodePort $external.annotations
+                $external.serviceSpec }}
+              value: {{ compact $fields | toJson | sha256sum | trunc 8 | quote }}
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - {name: tmp, mountPath: /tmp}
+            - {name: account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount}
+      {{- end }}
       containers:
         - name: sordini
-          image: {{ include "sordini.image" . | quote }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          # Nothing here depends on `replicas`, so scaling restarts no pod. 0.0.0.0 serves IPv6 too.
+          {{- include "sordini.containerFields" . | nindent 10 }}
           command:
-            - sh
+            - bash
             - -c
             - |
-              if [ "$POD_INDEX" -ge {{ int .Values.founders }} ]; then
+              {{- .Files.Get "files/configure.sh" | trim | nindent 14 }}
+              {{- if and .Values.sasl.adminSecret (not .Values.clientSecret) }}
+              {{- include "sordini.login" . | nindent 14 }}
+              while sleep 5; do write_login; done &
+              {{- end }}
+              set --
+              if [ "$POD_INDEX" -ge {{ include "sordini.founders" . }} ]; then
                 set -- --peers "$POD_INDEX@$POD_NAME.{{ include "sordini.domain" . }}:9093" \
                   --join {{ regexReplaceAll "[0-9]+@" (include "sordini.voters" .) "" }}
               fi
-              exec /etc/kafka/docker/run serve --http 0.0.0.0:9080 "$@"
+              exec $run --launch $config "$@"
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: peers, containerPort: 9093}
             - {name: http, containerPort: 9080}
+            {{- if $external.type }}
+            - {name: external, containerPort: 9094}
+            {{- end }}
           env:
             - name: POD_NAME
               valueFrom:
@@ -86,66 +123,46 @@ spec:
             - name: POD_INDEX
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
+            # These three are for `kubectl exec`.
             - name: SORDINI_HTTP_TOKEN
               valueFrom:
-                secretKeyRef:
-                  name: {{ .Values.http.tokenSecret | default (print $name "-http") }}
-                  key: token
+                secretKeyRef: {name: {{ $secrets.http | quote }}, key: token}
             - name: SORDINI_HTTP_METRICS_TOKEN
               valueFrom:
                 secretKeyRef:
-                  name: {{ .Values.http.tokenSecret | default (print $name "-http") }}
+                  name: {{ $secrets.http | quote }}
                   key: metrics-token
                   optional: true
-            # A backslash in `config` or in `configSecret` is no escape.
-            - name: SORDINI_LITERAL_VALUES
-              value: "true"
             - name: SORDINI_BROKER
               value: $(POD_NAME).{{ include "sordini.domain" . }}:9092
-            {{- if $clientSecret }}
-            - name: SORDINI_COMMAND_CONFIG
-              value: /etc/sordini/client/client.properties
-            {{- end }}
-            {{- with $store.region }}
-            - {name: AWS_REGION, value: {{ . | quote }}}
-            {{- end }}
-            {{- with $store.account }}
-            - {name: AZURE_STORAGE_ACCOUNT, value: {{ . | quote }}}
-            {{- end }}
-            {{- with $store.endpoint }}
-            - name: {{ $vendor }}_{{ eq $vendor "AWS" | ternary "ENDPOINT_URL" "STORAGE_ENDPOINT" }}
-              value: {{ . | quote }}
-            - {name: {{ $vendor }}_ALLOW_HTTP, value: {{ hasPrefix "http://" . | quote }}}
-            {{- end }}
-            {{- if $store.caSecret }}
-            - {name: {{ $vendor }}_CA_BUNDLE, value: /etc/sordini/store/ca.crt}
-            {{- end }}
-            {{- include "sordini.config" . | trim | nindent 12 }}
+            - {name: SORDINI_IDLE_WHEN_DECOMMISSIONED, value: "true"}
+            {{- include "sordini.env" . | nindent 12 }}
           {{- with compact (list .Values.configSecret $store.credentialsSecret) }}
           envFrom:
             {{- range . }}
             - secretRef: {name: {{ . | quote }}}
             {{- end }}
           {{- end }}
-          # A pod that joins opens its HTTP port once a member has responded.
+          # The port is closed while a node waits to join, and once it is decommissioned. A restart
+          # would help neither.
           startupProbe:
-            httpGet: {path: /health, port: http}
+            httpGet: {path: /health, port: http, scheme: {{ $scheme }}}
             periodSeconds: 2
             timeoutSeconds: 6
-            failureThreshold: 90
+            failureThreshold: 999999
           # Not /ready: restarting a node does not bring back its peers.
           livenessProbe:
-            httpGet: {path: /health, port: http}
+            httpGet: {path: /health, port: http, scheme: {{ $scheme }}}
             periodSeconds: 10
             timeoutSeconds: 6
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /ready, port: http}
+            httpGet: {path: /ready, port: http, scheme: {{ $scheme }}}
             periodSeconds: 2
             timeoutSeconds: 6
             failureThreshold: 3
-          # A ready node may still be copying records, so the next one must wait for it. A node
-          # that accepts no clients has nothing to protect.
+          {{- if ne (include "sordini.founders" .) "1" }}
+          # Only for an image without the stop lease.
           lifecycle:
             preStop:
               exec:
@@ -153,41 +170,39 @@ spec:
                   - sh
                   - -c
                   - >-
+                    grep -q ^controlled.shutdown.wait.ms= /tmp/server.properties ||
                     ! sordini health --timeout 5 ||
                     sordini cluster check --can-stop "$POD_INDEX" --allow-unavoidable
-                    --timeout 5 --wait {{ int .Values.safeStopSeconds }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+                    --timeout 5 --wait "$SAFE_STOP_SECONDS"
+          {{- end }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/sordini}
             - {name: tmp, mountPath: /tmp}
-            {{- if .Values.tls.secret }}
-            - {name: tls, mountPath: /etc/sordini/tls, readOnly: true}
+            {{- range $directory, $_ := $secrets }}
+            - {name: {{ $directory }}, mountPath: /etc/sordini/{{ $directory }}, readOnly: true}
             {{- end }}
-            {{- if $clientSecret }}
-            - {name: client, mountPath: /etc/sordini/client, readOnly: true}
-            {{- end }}
-            {{- if $store.caSecret }}
-            - {name: store, mountPath: /etc/sordini/store, readOnly: true}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
             {{- end }}
       volumes:
         # The start script writes the configuration here, passwords included.
         - name: tmp
           emptyDir: {medium: Memory, sizeLimit: 16Mi}
-        {{- with .Values.tls.secret }}
-        - name: tls
-          secret: {secretName: {{ . | quote }}, defaultMode: 288} # 0440
+        {{- range $directory, $secret := $secrets }}
+        {{- include "sordini.secretVolume" (list $directory $secret false) | nindent 8 }}
         {{- end }}
-        {{- with $clientSecret }}
-        - name: client
-          secret: {secretName: {{ . | quote }}, defaultMode: 288} # 0440
+        {{- if $locates }}
+        # Only the init container gets a token.
+        - name: account
+          projected:
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt}
+              - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
         {{- end }}
-        {{- with $store.caSecret }}
-        - name: store
-          secret: {secretName: {{ . | quote }}, items: [{key: ca.crt, path: ca.crt}]}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
