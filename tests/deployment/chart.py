@@ -1,146 +1,131 @@
-"""Renders the Helm chart, and turns its StatefulSet into containers as a kubelet would."""
+"""A release of the Helm chart on the test machine's Kubernetes."""
 
-import base64
 import json
-import re
-import socket
-import subprocess
-from pathlib import Path
+import shlex
+from subprocess import CompletedProcess
 from typing import Any
 
-import yaml
-from containers import ROOT, Container, network
+from machine import IMAGE, NODE_IP, KubernetesTest
 
-NAMESPACE = "streaming"
-Secrets = dict[str, dict[str, str]]
-
-
-def render(values: dict[str, Any]) -> subprocess.CompletedProcess[str]:
-    command = ["helm", "template", "orders", str(ROOT / "package/helm/sordini")]
-    command += ["--namespace", NAMESPACE, "--values", "-"]
-    given = json.dumps({"image": {"repository": "sordini"}} | values)
-    return subprocess.run(command, input=given, capture_output=True, text=True)
+CHART = "/src/package/helm/sordini"
+AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+RECORDS = 60
+# Seconds for a whole rolling update on an overloaded host.
+TIMEOUT = 600
 
 
-class Ipv6Network:
-    """Gives every pod the address ::1, and ports of its own in place of the chart's."""
-
-    def __init__(self, hosts: list[str], ports: list[int]) -> None:
-        self.reservations = {(host, port): self.reserve() for host in hosts for port in ports}
-
-    @staticmethod
-    def reserve() -> socket.socket:
-        """Holds a port that a broker can still bind."""
-        held = socket.socket(socket.AF_INET6)
-        held.bind(("::", 0))
-        held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        return held
-
-    def port(self, host: str, port: int) -> int:
-        return int(self.reservations[host, port].getsockname()[1])
-
-    def close(self) -> None:
-        for held in self.reservations.values():
-            held.close()
-
-
-class Ipv6Pod(Container):
-    """A pod that is reached only over IPv6. Its wildcard addresses stay as they were rendered."""
-
-    network: Ipv6Network
-
-    @property
-    def address(self) -> str:
-        return "[::1]"
-
-    def local(self, text: str) -> str:
-        for host, port in self.network.reservations:
-            text = text.replace(f"{host}:{port}", f"[::1]:{self.network.port(host, port)}")
-
-        def own(found: re.Match[str]) -> str:
-            return f"{found[1]}:{self.network.port(self.host, int(found[2]))}"
-
-        wildcard = re.compile(r"(://|0\.0\.0\.0):(\d+)")
-        return wildcard.sub(own, text) if wildcard.search(text) else super().local(text)
-
-    def status(self, port: int, path: str, token: str = "") -> int:
-        return super().status(self.network.port(self.host, port), path, token)
+def image(name: str) -> dict[str, str]:
+    repository, tag = name.split(":")
+    return {"repository": repository, "tag": tag, "pullPolicy": "Never"}
 
 
 class Release:
-    """The rendered objects, and the Secrets that exist beside them."""
+    """It is called `sordini`, and has a namespace and a working directory of its own."""
 
-    def __init__(self, values: dict[str, Any]) -> None:
-        rendered = render(values)
-        assert rendered.returncode == 0, rendered.stderr
-        self.objects = [one for one in yaml.safe_load_all(rendered.stdout) if one]
-        [self.set] = self.all("StatefulSet")
-        self.template = self.set["spec"]["template"]
-        [self.container] = self.template["spec"]["containers"]
-        self.secrets: Secrets = {}
-        for secret in self.all("Secret"):
-            data = {key: base64.b64decode(v).decode() for key, v in secret.get("data", {}).items()}
-            self.secrets[secret["metadata"]["name"]] = data | secret.get("stringData", {})
-        name, service = self.set["metadata"]["name"], self.set["spec"]["serviceName"]
-        self.names = [f"{name}-{index}" for index in range(self.set["spec"]["replicas"])]
-        self.ipv6: Ipv6Network | None = None
-        self.hosts = network(
-            [f"{pod}.{service}.{NAMESPACE}.svc.cluster.local" for pod in self.names]
+    def __init__(self, test: KubernetesTest) -> None:
+        self.test, self.machine, self.namespace = test, test.machine, test.namespace()
+        self.domain = f"sordini-nodes.{self.namespace}.svc.cluster.local"
+        self.directory = f"/data/{self.namespace}"
+        self.prelude = f"""mkdir -p {self.directory}; cd {self.directory}
+            export HELM_NAMESPACE={self.namespace}; k() {{ kubectl -n {self.namespace} "$@"; }}\n"""
+        self.values: dict[str, Any] = {
+            "image": image(IMAGE),
+            "antiAffinity": "preferred",
+            "resources": {"requests": {"cpu": "20m", "memory": "64Mi"}},
+        }
+
+    def attempt(self, script: str, stdin: str = "") -> CompletedProcess[str]:
+        """Runs a script on the machine, in which `k` is kubectl for this namespace."""
+        return self.machine.run(self.prelude + script, stdin, TIMEOUT + 30)
+
+    def run(self, script: str, stdin: str = "") -> str:
+        done = self.attempt(script, stdin)
+        assert done.returncode == 0, f"{script}\n{done.stdout}{done.stderr}\n{self.state()}"
+        return done.stdout
+
+    def until(self, script: str) -> None:
+        self.run(f"until {{ {script}; }} &> last; do sleep 3; done")
+
+    def state(self) -> str:
+        logs = "k logs -l app.kubernetes.io/instance --all-containers --prefix --ignore-errors"
+        return self.attempt(f"k get pods,pvc; tail last || true; {logs} --tail 15").stdout
+
+    def get(self, what: str) -> dict[str, Any]:
+        return json.loads(self.run(f"k get {what} -o json"))
+
+    def sordini(self, words: str, stdin: str = "") -> str:
+        return self.run(f"k exec -i sordini-0 -c sordini -- sordini {words}", stdin)
+
+    def upgrade(self, options: str = "--wait --wait-for-jobs", **values: object) -> None:
+        """Installs or upgrades, with these values on top of the earlier ones."""
+        self.values |= values
+        command = f"helm upgrade --install sordini {CHART} -f - --timeout {TIMEOUT}s {options}"
+        self.run(command, json.dumps(self.values))
+
+    def apply(self, **values: object) -> None:
+        """The same without Helm's hooks, lookups and order."""
+        self.values |= values
+        self.run(
+            f"""helm template sordini {CHART} -f - | k apply -f - -o name > applied
+            k wait --for condition=Complete --timeout {TIMEOUT}s $(grep ^job applied)
+            k rollout status statefulset/sordini""",
+            json.dumps(self.values),
         )
 
-    def all(self, kind: str) -> list[Any]:
-        return [one for one in self.objects if one["kind"] == kind]
+    def assert_refused(self, remedy: str, **values: object) -> None:
+        specs = "k get statefulset,pvc -o jsonpath='{.items[*].spec}'"
+        before = self.run(specs)
+        done = self.attempt(f"helm upgrade sordini {CHART} -f -", json.dumps(self.values | values))
+        self.test.assertNotEqual(done.returncode, 0, values)
+        self.test.assertIn(remedy, done.stdout + done.stderr)
+        self.test.assertEqual(self.run(specs), before)
 
-    def pod(self, index: int, directory: Path) -> Container:
-        volumes = {volume["name"]: volume for volume in self.template["spec"]["volumes"]}
-        volumes |= {c["metadata"]["name"]: {} for c in self.set["spec"]["volumeClaimTemplates"]}
-        mounts = {}
-        for mount in self.container["volumeMounts"]:
-            secret = volumes[mount["name"]].get("secret")
-            mounts[mount["mountPath"]] = self.secrets[secret["secretName"]] if secret else {}
-        home, host = directory / self.names[index], list(self.hosts)[index]
-        command, env = self.container["command"], self.env(index)
-        if self.ipv6 is None:
-            return Container(home, self.hosts, host, command, env, mounts)
-        pod = Ipv6Pod(home, self.hosts, host, command, env, mounts)
-        pod.network = self.ipv6
-        return pod
+    def assert_healthy(self, size: int) -> list[Any]:
+        """Returns the nodes."""
+        self.sordini(f"cluster check --wait {TIMEOUT}")
+        nodes: list[Any] = json.loads(self.sordini("cluster --json"))["nodes"]
+        self.test.assertEqual([node["id"] for node in nodes], list(range(size)))
+        return nodes
 
-    def use_ipv6(self) -> Ipv6Network:
-        ports = [one["containerPort"] for one in self.container["ports"]]
-        self.ipv6 = Ipv6Network(list(self.hosts), ports)
-        return self.ipv6
+    def processes(self) -> list[str]:
+        """Changes if one of the first three nodes restarts."""
+        pods = self.get("pods sordini-0 sordini-1 sordini-2")["items"]
+        return [pod["status"]["containerStatuses"][0]["containerID"] for pod in pods]
 
-    def env(self, index: int) -> dict[str, str]:
-        fields = {
-            "metadata.name": self.names[index],
-            "metadata.labels['apps.kubernetes.io/pod-index']": str(index),
-        }
-        env: dict[str, str] = {}
-        for source in self.container.get("envFrom", []):
-            env |= self.secrets[source["secretRef"]["name"]]
-        for variable in self.container["env"]:
-            match variable:
-                case {"value": str(value)}:
-                    value = re.sub(r"\$\((\w+)\)", lambda found: env[found[1]], value)
-                case {"valueFrom": {"fieldRef": {"fieldPath": path}}}:
-                    value = fields[path]
-                case {"valueFrom": {"secretKeyRef": {"name": name, "key": key} as reference}}:
-                    if reference.get("optional") and key not in self.secrets[name]:
-                        continue
-                    value = self.secrets[name][key]
-                case _:
-                    raise AssertionError(f"Kubernetes would reject {variable}")
-            env[variable["name"]] = value
-        return env
+    def produce(self) -> None:
+        self.sordini("topic create kept --partitions 6")
+        self.sordini("produce kept -k :", "".join(f"{n}:{n}\n" for n in range(RECORDS)))
 
-    def port(self, name: str) -> int:
-        [port] = [one["containerPort"] for one in self.container["ports"] if one["name"] == name]
-        return int(port)
+    def assert_records_kept(self) -> None:
+        found = sorted(map(int, self.sordini("consume kept").split()))
+        self.test.assertEqual(found, list(range(RECORDS)))
 
-    def probe(self, pod: Container, kind: str) -> bool:
-        get = self.container[f"{kind}Probe"]["httpGet"]
-        return pod.status(self.port(get["port"]), get["path"]) == 200
+    def secret(self, name: str, entries: dict[str, str]) -> None:
+        metadata = {"name": name, "namespace": self.namespace}
+        self.test.kubernetes.apply(
+            {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": entries}
+        )
 
-    def pre_stop(self, pod: Container) -> subprocess.CompletedProcess[str]:
-        return pod.exec(*self.container["lifecycle"]["preStop"]["exec"]["command"])
+    def issue(self, name: str, authority: str = "ca", hosts: str = "") -> None:
+        """Writes NAME.crt, and the Secret that cert-manager would."""
+        hosts = hosts or f"DNS:*.{self.domain},IP:{NODE_IP}"
+        self.run(
+            f"""create() {{
+                openssl ecparam -genkey -name prime256v1 | openssl pkey -out $1.key
+                openssl req -x509 -key $1.key -subj /CN=$1 -out $1.crt "${{@:2}}"
+            }}
+            test -e {authority}.crt || create {authority}
+            create {name} -CA {authority}.crt -CAkey {authority}.key \
+                -addext basicConstraints=critical,CA:FALSE -addext 'subjectAltName={hosts}'"""
+        )
+        files = {"ca.crt": f"{authority}.crt", "tls.crt": f"{name}.crt", "tls.key": f"{name}.key"}
+        directory = self.machine.path(self.directory)
+        self.secret(name, {key: (directory / file).read_text() for key, file in files.items()})
+
+
+def login(address: str, user: str, password: str, authority: str = "ca") -> str:
+    """The options of a command on the machine."""
+    return (
+        f"-b SASL_SSL://{address} -X ssl.ca.location={authority}.crt -X sasl.username={user} "
+        f"-X sasl.mechanism=SCRAM-SHA-512 -X sasl.password={shlex.quote(password)}"
+    )
