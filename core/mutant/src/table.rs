@@ -462,12 +462,12 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Sordini 9c382412",
     },
     Mutant {
-        id: "J01",
+        id: "J21",
         change: "a node checks that it can stop, but reserves nothing",
         known_from: "Sordini 9c382412",
     },
     Mutant {
-        id: "J02",
+        id: "J22",
         change: "a node promises to stay without a sync that proves its disk",
         known_from: "Sordini 9c382412",
     },

@@ -196,7 +196,7 @@ impl StopLease {
         if !self.is_usable(now) {
             return Err("this node has only just started".into());
         }
-        if let Some(promise) = mutant!(J01, self.promise, None::<Promise>) {
+        if let Some(promise) = mutant!(J21, self.promise, None::<Promise>) {
             return Err(format!("node {} stops first", promise.to.0));
         }
         // A node that cannot stop anyway must not collect the promises that another one needs.
@@ -210,7 +210,7 @@ impl StopLease {
             let is_legacy = now.ms_since(round.started_at) >= LEGACY_MS
                 && self.participants.get(&node) != Some(&process)
                 && peers.levels_of(node).is_some_and(|it| it.max < FeatureLevel::STOP_LEASE);
-            mutant!(J01, is_legacy || round.promises.contains(&(node, process)), true)
+            mutant!(J21, is_legacy || round.promises.contains(&(node, process)), true)
         };
         quorums::check(replicas, peers, &quorums::remaining(peers, stays)).map_err(|why| {
             match healthy.iter().find(|node| !stays(**node)) {
@@ -247,7 +247,7 @@ impl StopLease {
                     let probe = replicas.store_directory_history(&admission.history);
                     self.promise = Some(Promise { to: from, process, round, until, probe });
                 }
-                let durable = mutant!(J02, replicas.storage().durable(), GroupSeq(u64::MAX));
+                let durable = mutant!(J22, replicas.storage().durable(), GroupSeq(u64::MAX));
                 let response = match self.promise.filter(is_same) {
                     Some(promise) if promise.probe <= durable => StopMessage::Promise(round),
                     _ => StopMessage::Refusal(round),
