@@ -8,7 +8,7 @@
 //! If the pool overflows, all slow senders queue again. While others wait and the pool is half
 //! full, a connection whose request makes no progress is closed.
 //!
-//! So the total is at most twice the limit, plus two requests and the reads that are in flight.
+//! So the total is about twice the limit, plus two requests and the reads that are in flight.
 
 #[cfg(test)]
 mod tests;
@@ -26,10 +26,13 @@ const TURN_MS: u64 = 200;
 const STANDSTILL_MS: u64 = 10_000;
 /// So many more bytes count as progress.
 const PROGRESS_BYTES: u64 = 16 << 10;
-/// The checks without progress after which a connection may be closed. Each eviction lowers that,
-/// down to the minimum. Counting checks instead of time makes a pause of this process count once.
-const STRIKES_MAX: u32 = 10;
+/// The checks without progress after which a connection may be closed. Each wave of evictions
+/// halves that, down to the minimum. Unlike time, checks count a pause of this process only once.
+const STRIKES_MAX: u32 = 50;
 const STRIKES_MIN: u32 = 3;
+/// Shorter requests arrive in one read, unless reads are rationed. They may exceed the limit by a
+/// quarter, so that stalled senders of long ones do not hold them up.
+pub(super) const SHORT_BYTES: u64 = 64 << 10;
 /// Longer requests queue like those of this length.
 const RANK_BYTES_MAX: u64 = 256 << 10;
 /// The pool has room for a few reads, however low the limit is.
@@ -130,8 +133,8 @@ pub(super) struct Intake {
     /// How many queued requests may be read without a reservation. Each slow sender adds two, so
     /// silent ones delay the others only logarithmically.
     spare: usize,
-    /// Since the queue was last empty.
-    evictions: u32,
+    /// Since the queue was last empty, or a sender that seemed stalled went on.
+    evicted_bytes: u64,
     standstill_at: Option<Mono>,
 }
 
@@ -153,6 +156,9 @@ impl Intake {
                 (_, state) => state,
             };
             if demand.received >= entry.progress + PROGRESS_BYTES {
+                if entry.strikes >= STRIKES_MIN {
+                    self.evicted_bytes = 0;
+                }
                 (entry.strikes, entry.progress) = (0, demand.received);
             }
             self.insert(conn, Entry { demand, ..entry });
@@ -196,7 +202,7 @@ impl Intake {
             return Some(Action::Steer(conn));
         }
         let Some((_, &conn)) = self.queue.first_key_value() else {
-            (self.spare, self.evictions, self.standstill_at) = (0, 0, None);
+            (self.spare, self.evicted_bytes, self.standstill_at) = (0, 0, None);
             return None;
         };
         while let Some(&(_, late)) = self.checks.first().filter(|(at, _)| *at <= now) {
@@ -208,7 +214,9 @@ impl Intake {
         if *self.standstill_at.get_or_insert(standstill_at) <= now {
             (self.spare, self.standstill_at) = (self.queue.len(), Some(standstill_at));
         }
-        let state = if self.reserved < self.limit {
+        let is_short = self.entries[&conn].demand.bytes <= SHORT_BYTES;
+        let headroom = if is_short { self.limit / 4 } else { 0 };
+        let state = if self.reserved.saturating_sub(headroom) < self.limit {
             State::Turn(now.after_ms(TURN_MS))
         } else if self.spare > 0 && self.unreserved() < self.pool_max() / 2 {
             self.spare -= 1;
@@ -246,9 +254,10 @@ impl Intake {
         let mut entry = self.take(conn).expect("it is listed");
         let bytes = self.unreserved() + entry.held();
         entry.strikes = entry.strikes.saturating_add(1);
-        let strikes_max = STRIKES_MAX.saturating_sub(self.evictions).max(STRIKES_MIN);
+        let waves = (self.evicted_bytes / self.pool_max() / 2).min(8);
+        let strikes_max = (STRIKES_MAX >> waves).max(STRIKES_MIN);
         if entry.strikes >= strikes_max && bytes > self.pool_max() / 2 {
-            self.evictions = self.evictions.saturating_add(1);
+            self.evicted_bytes += entry.demand.bytes.min(self.pool_max() / 4);
             return false;
         }
         if !std::mem::replace(&mut entry.has_expired, true) {

@@ -4,7 +4,7 @@
 //! budget, so once they add up, the network *rations* its reads. Every request that is longer than
 //! such a read then needs a turn ([`Intake`]). Heartbeats are shorter, and peers are exempt.
 
-use super::intake::{Action, Awaits, Demand, Intake, POOL_BYTES_MIN};
+use super::intake::{Action, Awaits, Demand, Intake, POOL_BYTES_MIN, SHORT_BYTES};
 use super::{Shard, refuse};
 use crate::base::ConnId;
 use crate::limits::Limits;
@@ -13,9 +13,6 @@ use crate::session::Session;
 use sordini_marks::Mark;
 use sordini_wire::message::Message;
 use sordini_wire::message::produce::ProduceRequest;
-
-/// Without rationing, shorter requests arrive in one read anyway.
-const SHORT_BYTES: u64 = 64 << 10;
 
 const EVICTED: &str = "its request makes no progress, and others wait for its memory: check the \
      client and its network, or raise memory.budget.bytes";

@@ -73,11 +73,11 @@ fn all_advance_in_bounded_memory_whatever_is_slow() {
 }
 
 #[test]
-fn a_short_request_overtakes_long_ones() {
-    let mut senders = vec![Sender { rate: 25_000, ..FAST }; 200];
+fn a_short_request_overtakes_long_ones_even_if_they_stall() {
+    let mut senders = vec![Sender { stops_at: REQUEST - 1, ..FAST }; 200];
     senders.push(Sender { bytes: 5000, stops_at: 5000, ..FAST });
     let served = run(&senders, 0).served;
-    assert!(served[&200] < served[&20]);
+    assert!(served[&200] < TURN_MS);
 }
 
 #[test]
