@@ -278,6 +278,8 @@ fn is_durable(
             && torn.is_none_or(|state| offset < state.stable as i64);
         match log.entries.get(&offset) {
             None if history.is_compacted(place) && offset < log.end => {}
+            // A mirror keeps a lost record if the source has a later one with its key.
+            Some(_) if is_superseded && history.truncated.contains(&place) => {}
             Some(entry)
                 if entry.timestamp == begins_ms + number as i64
                     && (entry.is_visible || !must_show) => {}
