@@ -6,7 +6,7 @@
 //! A slow sender must not block the others. Its turn expires, and it is then read without a
 //! reservation: only the bytes that have arrived count, in a *pool* of the same size as the limit.
 //! If the pool overflows, all slow senders queue again. While others wait and the pool is half
-//! full, a connection whose request makes no progress is closed.
+//! full, a connection whose sender makes no progress is closed.
 //!
 //! So the total is about twice the limit, plus two requests and the reads that are in flight.
 
@@ -253,7 +253,9 @@ impl Intake {
     fn check(&mut self, now: Mono, conn: ConnId) -> bool {
         let mut entry = self.take(conn).expect("it is listed");
         let bytes = self.unreserved() + entry.held();
-        entry.strikes = entry.strikes.saturating_add(1);
+        // If the broker holds a request, a close would lose batches that were sent with acks=0.
+        let is_late = entry.demand.awaits == Awaits::Sender;
+        entry.strikes = if is_late { entry.strikes.saturating_add(1) } else { 0 };
         let waves = (self.evicted_bytes / self.pool_max() / 2).min(8);
         let strikes_max = (STRIKES_MAX >> waves).max(STRIKES_MIN);
         if entry.strikes >= strikes_max && bytes > self.pool_max() / 2 {

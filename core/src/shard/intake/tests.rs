@@ -105,3 +105,20 @@ fn a_slow_request_beyond_the_limit_completes_and_blocks_nobody() {
     let served = run(&senders, 0).served;
     assert_eq!((served.len(), served.values().max()), (201, served.get(&0)));
 }
+
+#[test]
+fn a_request_that_the_broker_holds_is_never_evicted() {
+    let mut intake = Intake::new(LIMIT);
+    let begun = Demand { seq: 0, bytes: REQUEST, received: HEAD, awaits: Awaits::Sender };
+    let held = Demand { received: REQUEST, awaits: Awaits::Other, ..begun };
+    for conn in (0..100).map(ConnId) {
+        intake.update(Mono(0), conn, begun, HEAD);
+        intake.update(Mono(0), conn, held, HEAD);
+    }
+    for turn in 0..2 * u64::from(STRIKES_MAX) {
+        while let Some(action) = intake.next(Mono(0).after_ms(turn * TURN_MS)) {
+            assert!(matches!(action, Action::Steer(_)));
+        }
+    }
+    assert!(!intake.queue.is_empty(), "others need the memory");
+}
