@@ -161,7 +161,7 @@ impl Shard {
             return Admission::Served;
         };
         if mutant!(H02, true, false) {
-            if mutant!(H03, meters.advance(now, window, account, frame.len() as f64), { true }) {
+            if mutant!(H03, meters.advance(now, window, account, frame.len() as f64), true) {
                 return Admission::Served;
             }
             let items_max = self.node.coordinators.request_items_max(metadata, PRODUCE);
