@@ -6,6 +6,9 @@ use crate::output::{combine_errors, story, warn};
 use anyhow::{Context, Result, ensure};
 use sordini_broker::config::{self, ConfigError, Overrides};
 
+/// A file that a Job lacks in these directories is missing in the nodes' pods too.
+const MOUNTED: [&str; 2] = ["/etc/sordini/tls/", "/etc/sordini/external/"];
+
 /// Judges the configuration as `serve` will.
 pub fn configuration(args: &JobArgs) -> Result<()> {
     ensure!(
@@ -20,7 +23,8 @@ pub fn configuration(args: &JobArgs) -> Result<()> {
         let text = story(&error);
         let depends_on_the_pod = key == "remote.log.storage.url"
             || ["cannot resolve", "os error"].iter().any(|words| text.contains(*words));
-        if args.partial && depends_on_the_pod {
+        let is_mounted_here = MOUNTED.iter().any(|directory| text.contains(*directory));
+        if args.partial && depends_on_the_pod && !is_mounted_here {
             // Later errors may follow from this one.
             warn(&format!("the configuration cannot be checked outside a node's pod: {text}"));
             break;

@@ -37,6 +37,15 @@ def matches(selector: dict[str, str], labelled: dict[str, Any]) -> bool:
 
 
 class Chart(unittest.TestCase):
+    def test_an_upgrade_accepts_values_that_earlier_charts_ignored(self) -> None:
+        done = helm({"replicaCount": 5, "persistence": {"size": "1Ti"}}, "template", "--is-upgrade")
+        self.assertEqual(done.returncode, 0, done.stderr)
+
+    def test_the_check_looks_for_the_password_of_each_user(self) -> None:
+        sasl = {"mechanisms": ["SCRAM-SHA-512"], "adminSecret": "admin"}
+        done = helm({"sasl": sasl, "users": {"a": {"secret": "b", "key": "c"}}}, "template")
+        self.assertIn("ls /etc/sordini/user-0/c ", done.stdout)
+
     def test_tags_digests_and_large_numbers_are_kept(self) -> None:
         digest = "sha256:" + "0a" * 32
         image = {"repository": "sordini", "tag": "1.10", "digest": digest}

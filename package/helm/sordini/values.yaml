@@ -91,6 +91,7 @@ http:
   tokenSecret: ""
 
 # NetworkPolicy peers that may reach the client and HTTP ports. Empty admits everybody.
+# It does not restrict the external listener, which every pod can reach too.
 allowedClients: []
 
 # How long a terminating pod waits until it can stop without making a partition unavailable.

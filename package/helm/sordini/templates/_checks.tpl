@@ -2,7 +2,7 @@
 
 {{/*
 Values files may have keys of their own, such as YAML anchors, and earlier charts ignored those. So
-they get a warning, unless they are another chart's name for one of ours.
+they get a warning. Only a new installation fails, and only for another chart's name for our value.
 */}}
 {{- define "sordini.unknownValues" -}}
 {{- $sections := dict
@@ -39,7 +39,7 @@ they get a warning, unless they are another chart's name for one of ours.
   "tls.secretName" "tls.secret" "tls.existingSecret" "tls.secret"
   "sasl.mechanism" "sasl.mechanisms" -}}
 {{- range $key := include "sordini.unknownValues" . | splitList " " -}}
-  {{- with get $ours $key -}}
+  {{- with and $.Release.IsInstall (get $ours $key) -}}
     {{- fail (printf "%s has no effect: remove it, or use %s" $key .) -}}
   {{- end -}}
 {{- end -}}

@@ -188,6 +188,11 @@ spec:
 {{- end }}
 {{- end }}
 
+{{/* Text that neither Kubernetes nor the shell expands. */}}
+{{- define "sordini.shellWord" -}}
+{{ toString . | replace "'" `'\''` | replace "$" "$$" | squote }}
+{{- end }}
+
 {{/* From the chart's context, the step, and the mounted Secrets. */}}
 {{- define "sordini.upgradeScript" -}}
 {{- $step := index . 1 }}{{ $secrets := deepCopy (index . 2) -}}
@@ -205,6 +210,10 @@ is_current || { echo "warning: this image is too old to check or complete an upg
 set --
 {{- if eq $step "prepare" }}
 {{- $entries := dict "admin" "password" "client" "client.properties" "http" "token" }}
+{{- $users := .Values.users | default dict }}
+{{- range $index, $user := keys $users | sortAlpha }}
+{{- $_ := set $entries (print "user-" $index) ((get $users $user).key | default "password") }}
+{{- end }}
 {{- range $directory, $secret := $secrets }}
 {{- /* Empty ones of these two are valid, and look like missing ones. */}}
 {{- $mayBeEmpty := and (has $directory (list "config" "credentials"))
@@ -212,7 +221,8 @@ set --
 {{- if not $mayBeEmpty }}
 {{- $entry := get $entries $directory }}
 ls /etc/sordini/{{ $directory }}/{{ $entry | default "*" }} > /dev/null 2>&1 ||
-  set -- "$@" --missing-secret "{{ $secret }}{{ with $entry }} with the entry {{ . }}{{ end }}"
+  set -- "$@" --missing-secret {{ include "sordini.shellWord" $secret }}
+  {{- with $entry }}" with the entry {{ . }}"{{ end }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -231,7 +241,7 @@ set -eu
 sordini kubernetes wait
 {{- range $index, $user := keys (.Values.users | default dict) | sortAlpha }}
 {{- $key := (get $.Values.users $user).key | default "password" }}
-sordini user add -- {{ $user | replace "'" `'\''` | replace "$" "$$" | squote }} \
+sordini user add -- {{ include "sordini.shellWord" $user }} \
   < /etc/sordini/user-{{ $index }}/{{ $key }}
 {{- end }}
 sordini definitions apply /etc/sordini/definitions/definitions.json --add-partitions --yes
