@@ -11,10 +11,21 @@ use std::time::Duration;
 
 /// Turns in a row before the runtime looks at the sockets again.
 const TURNS_AWAKE_MAX: u32 = 8;
+/// The same as a time. Under overload a turn can take a whole tick, and a node that misses its
+/// peers' heartbeats for five of them gives up its leaderships.
+const AWAKE_MAX: Duration = Duration::from_millis(10);
+/// Ready sockets that one poll reports. With Tokio's 1,024, a peer would queue behind clients.
+const POLL_EVENTS_MAX: usize = 16 << 10;
 
 /// A second signal that comes sooner is the first again: `timeout` signals its child and then the
 /// whole group.
 const INSIST_MIN: Duration = Duration::from_secs(1);
+
+/// The runtime of a thread that serves sockets.
+pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, NetError> {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    builder.enable_all().max_io_events_per_tick(POLL_EVENTS_MAX).build().map_err(NetError::Runtime)
+}
 
 /// What ends a sleep: the waker, a signal, the deadline.
 pub(crate) struct Alarm {
@@ -31,6 +42,8 @@ pub(crate) struct Alarm {
     set: Option<Mono>,
     /// Turns since the runtime last looked at the sockets.
     awake: u32,
+    /// When that was.
+    polled_at: Instant,
 }
 
 impl Alarm {
@@ -44,6 +57,7 @@ impl Alarm {
             sleep: Box::pin(sleep_until(Instant::now())),
             set: None,
             awake: 0,
+            polled_at: Instant::now(),
         })
     }
 
@@ -74,14 +88,17 @@ impl Alarm {
             self.set = Some(at);
         }
         poll_fn(|cx| self.poll(cx)).await;
+        if self.awake == 0 {
+            self.polled_at = Instant::now();
+        }
         // Other threads may ring so often that this one never sleeps.
         self.pace().await;
     }
 
-    /// Counts a turn, and lets the runtime look at the sockets every few of them.
+    /// Counts a turn, and lets the runtime look at the sockets every few, or after a long one.
     pub async fn pace(&mut self) {
         self.awake += 1;
-        if self.awake >= TURNS_AWAKE_MAX {
+        if self.awake >= TURNS_AWAKE_MAX || self.polled_at.elapsed() >= AWAKE_MAX {
             self.breathe().await;
         }
     }
@@ -91,6 +108,7 @@ impl Alarm {
     pub async fn breathe(&mut self) {
         self.awake = 0;
         tokio::task::yield_now().await;
+        self.polled_at = Instant::now();
         poll_fn(|cx| Poll::Ready(self.hear(cx))).await;
     }
 
@@ -113,5 +131,26 @@ impl Alarm {
         }
         self.awake = 0;
         Poll::Pending
+    }
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sockets_are_polled_after_one_long_turn() {
+        runtime().unwrap().block_on(async {
+            let mut alarm = Alarm::new(LoopWaker::new(), false).unwrap();
+            let (socket, mut peer) = std::os::unix::net::UnixStream::pair().unwrap();
+            socket.set_nonblocking(true).unwrap();
+            let socket = tokio::net::UnixStream::from_std(socket).unwrap();
+            assert!(socket.try_read(&mut [0]).is_err(), "this clears any assumed readiness");
+            std::io::Write::write_all(&mut peer, b"x").unwrap();
+            assert!(socket.try_read(&mut [0]).is_err(), "only a poll finds it ready");
+            std::thread::sleep(AWAKE_MAX);
+            alarm.pace().await;
+            assert_eq!(socket.try_read(&mut [0]).unwrap(), 1);
+        });
     }
 }

@@ -144,7 +144,8 @@ impl Conns {
                     line_up(&mut self.line, id, conn);
                 }
             }
-            self.look_at(Rank::Peer, events_max);
+            // Also if the disk and the workers have filled the turn: heartbeats must be read.
+            self.look_at(Rank::Peer, self.options.turn_events_max);
             self.look_at(Rank::Client, events_max);
         }
         let began = (self.line.len(Rank::Handshake) > 0).then(Instant::now);

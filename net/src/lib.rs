@@ -242,9 +242,5 @@ pub fn run<M: sordini_core::seam::Machine, H: Host>(
     waker: LoopWaker,
     options: Options,
 ) -> Result<Exit, NetError> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(NetError::Runtime)?;
-    runtime.block_on(drive(machine, host, listeners, waker, options))
+    alarm::runtime()?.block_on(drive(machine, host, listeners, waker, options))
 }

@@ -5,7 +5,7 @@
 //! fatal fact sends nothing. Waking a thread costs more than a small request, so credits alone
 //! wake it only if it waits for them.
 
-use crate::alarm::Alarm;
+use crate::alarm::{Alarm, runtime};
 use crate::conns::Conns;
 use crate::messages::{Command, Note, Reports};
 use crate::outflow::FileBytes;
@@ -148,10 +148,10 @@ impl Drop for Threads {
 impl NetworkThread {
     fn run(self, starting: Sender<()>) {
         let ran = catch_unwind(AssertUnwindSafe(|| {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            let runtime = runtime();
             drop(starting);
             // The runtime's budget of a task would count all connections as one.
-            runtime.map_err(NetError::Runtime)?.block_on(tokio::task::unconstrained(self.serve()))
+            runtime?.block_on(tokio::task::unconstrained(self.serve()))
         }));
         if let Err(failure) = ran.unwrap_or_else(|panic| Err(panicked(&*panic))) {
             lock(&self.mailbox).failure = Some(failure);
