@@ -4,13 +4,16 @@ use crate::broker::Broker;
 use crate::process::{DEADLINE, until};
 use crate::secured_cluster::SecuredCluster;
 use crate::wire::Wire;
+use sordini_client::connection::{encode, read_frame};
+use sordini_client::{Cluster, Connection, Security, check_code};
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
+use sordini_wire::message::Message;
 use sordini_wire::message::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use sordini_wire::message::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use sordini_wire::primitive::Records;
+use sordini_wire::primitive::{Part, Reader, Records};
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -26,16 +29,19 @@ fn produce(wire: &mut Wire, topic: &str) -> i16 {
     produce_value(wire, topic, b"v")
 }
 
-fn produce_value(wire: &mut Wire, topic: &str, value: &[u8]) -> i16 {
+fn request(topic: &str, index: i32, value: &[u8]) -> ProduceRequest {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
     let mut batch = BatchBuilder::new(Codec::None);
     batch.push(since.as_millis() as i64, None, Some(value), &[]);
     let records = Some(Records::from(batch.build()));
-    let partition_data = vec![PartitionProduceData { records, ..Default::default() }];
+    let partition_data = vec![PartitionProduceData { index, records, ..Default::default() }];
     let name = topic.into();
     let topic_data = vec![TopicProduceData { name, partition_data, ..Default::default() }];
-    let request = ProduceRequest { acks: -1, timeout_ms: 10_000, topic_data, ..Default::default() };
-    let answer: ProduceResponse = wire.ask(&request, 9).expect("an answer");
+    ProduceRequest { acks: -1, timeout_ms: 10_000, topic_data, ..Default::default() }
+}
+
+fn produce_value(wire: &mut Wire, topic: &str, value: &[u8]) -> i16 {
+    let answer: ProduceResponse = wire.ask(&request(topic, 0, value), 9).expect("an answer");
     answer.responses[0].partition_responses[0].error_code
 }
 
@@ -131,15 +137,67 @@ fn stalled_producers_take_bounded_memory_and_block_nobody() {
     assert_eq!(produce_value(&mut producer, "orders", &[0; 30_000]), 0);
 }
 
+/// Begins a request on each of `left` connections before it completes any, and counts them down.
+fn flood(
+    client: &mut Cluster,
+    security: &Security,
+    partition: i32,
+    left: &mut usize,
+) -> sordini_client::Result<()> {
+    let leader = client.topic("load", false, DEADLINE)?.partitions[partition as usize].leader;
+    let address = client.broker(leader)?.address().clone();
+    let mut frame = Vec::new();
+    for part in encode(&request("load", partition, &[0; 40_000]), 8, 0)? {
+        let Part::Bytes(bytes) = part else { panic!("a request is in memory") };
+        frame.extend_from_slice(&bytes);
+    }
+    let mut crowd = Vec::new();
+    for _ in 0..*left {
+        crowd.push(Connection::open(&address, security, DEADLINE)?.into_transport());
+    }
+    for part in frame.chunks(32 << 10) {
+        for stream in &mut crowd {
+            stream.write_all(part)?;
+            stream.flush()?;
+        }
+    }
+    for stream in &mut crowd {
+        let mut body = Reader::new(read_frame(stream)?.slice(4..));
+        let response = ProduceResponse::decode(&mut body, 8).expect("a response");
+        let code = response.responses[0].partition_responses[0].error_code;
+        check_code(code, None, || format!("produce to node {leader}"))?;
+        *left -= 1;
+    }
+    Ok(())
+}
+
 #[test]
 fn producers_beyond_the_budget_all_advance_over_tls_with_a_node_down() {
+    // With SCRAM, the logins would cost far more than the load.
+    let plain =
+        "listener.name.sasl_ssl.plain.sasl.jaas.config=P required user_admin=\"CHANGE-ME\";";
     // Node 1 serves its sockets on the event loop, and node 2 on a network thread.
     let mut cluster = SecuredCluster::found(|_, id| {
         let threads = format!("num.network.threads={}", id - 1);
-        ["--set", "memory.budget.bytes=33554432", "--set", &threads].map(String::from).to_vec()
+        let args = ["--set", "memory.budget.bytes=33554432", "--set", &threads, "--set", plain];
+        args.map(String::from).to_vec()
     });
-    cluster.ok(1, "topic create load --partitions 6 --replicas 3", "");
+    let scram =
+        std::fs::read_to_string(cluster.dir().join("client.properties")).expect("it exists");
+    let config = scram.replace("SCRAM-SHA-512", "PLAIN").replace("scram.Scram", "plain.Plain");
+    let file = cluster.dir().join("plain.properties");
+    std::fs::write(&file, config).expect("written");
+    let security = Security::read(&file).expect("valid settings");
+    cluster.ok(1, "topic create load --partitions 3 --replicas 3", "");
     cluster.stop(3);
-    let load = "--connections 600 --request-bytes 100000 --seconds 1 --warm-up 0.01";
-    cluster.ok(1, &format!("bench small --topic load {load}"), "");
+    let mut client = cluster.client(1);
+    let partitions = client.new_topic("load").expect("it exists").partitions;
+    for node in [1, 2] {
+        let partition =
+            partitions.iter().find(|it| it.replicas[0] == node).expect("one each").index;
+        // The intake and the TLS buffers hold about 200. A starved leader may be replaced.
+        let mut left = 250;
+        let round = |client: &mut Cluster| flood(client, &security, partition, &mut left);
+        client.with_retries(DEADLINE, round).expect("all are acknowledged");
+    }
 }
