@@ -18,7 +18,7 @@ use crate::partition::replica::TICK_MS;
 use crate::waits::Served;
 use bytes::Bytes;
 use sordini_btree::BTreeSet;
-use sordini_log::LogId;
+use sordini_log::{LogId, Room};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::ReplicaId;
 use sordini_wire::error::ErrorCode;
@@ -123,6 +123,7 @@ fn health(data: Option<Bytes>) -> UnknownTags {
 fn condition(node: &Node, id: &ReplicaId) -> Option<Condition> {
     match id.node == node.me() {
         true if node.local.is_clustered() => Some(node.replicas.health.condition()),
+        true if node.room() == Room::ReadOnly => Some(Condition::DiskFull),
         true => Some(Condition::Healthy),
         false => node.peers().condition(id.node),
     }
