@@ -4,6 +4,7 @@
 //! that already has it.
 
 use super::JobArgs;
+use super::api::POLL;
 use super::objects::{Object, Pod, StatefulSet};
 use crate::output::warn;
 use anyhow::{Context, Result, bail};
@@ -21,7 +22,11 @@ pub fn check(args: &JobArgs, wanted: &StatefulSet, pods: &[Pod]) -> Result<()> {
     };
     let config = std::fs::read_to_string(config)?;
     let is_custom = config.lines().any(|line| OVERRIDES.iter().any(|key| line.starts_with(*key)));
-    if wanted.replicas() < 2 || is_custom || !Path::new(DIRECTORY).join("tls.crt").exists() {
+    if wanted.replicas() < 2 {
+        return Ok(());
+    }
+    if is_custom || !Path::new(DIRECTORY).join("tls.crt").exists() {
+        warn("the certificate is not checked, since the peer port has settings of its own");
         return Ok(());
     }
     let (domain, ready) = (wanted.pod().domain(), || pods.iter().filter(|pod| pod.is_ready()));
@@ -44,7 +49,9 @@ pub fn check(args: &JobArgs, wanted: &StatefulSet, pods: &[Pod]) -> Result<()> {
         }
     }
     let has_another = |pod: &&Pod| pod.spec().tls_secret().is_some_and(|old| old != secret);
-    let Some(pod) = ready().find(has_another) else { return Ok(()) };
+    // A single broker has no peer port.
+    let mut peers = ready().filter(|pod| pod.spec().founders() > 1);
+    let Some(pod) = peers.find(has_another) else { return Ok(()) };
     // In TLS 1.3, the handshake would end before the server has judged the client.
     let words = format!(
         "s_client -brief -tls1_2 -CAfile ca.crt -partial_chain -verify_return_error -cert tls.crt \
@@ -52,7 +59,11 @@ pub fn check(args: &JobArgs, wanted: &StatefulSet, pods: &[Pod]) -> Result<()> {
         pod.0.name()
     );
     let signs = ["verify error", "unknown ca", "decrypt error", "bad certificate"];
-    if let Some(why) = objection(&words, &signs)? {
+    let verdict = objection(&words, &signs).context(
+        "cannot tell whether the running nodes trust the new certificate: let the Job reach their \
+         port 9093 with TLS 1.2, or renew the certificate in the Secret that they have",
+    )?;
+    if let Some(why) = verdict {
         bail!(
             "the running nodes and those with the Secret {secret} would not trust each other: \
              first put both CAs in the ca.crt of both Secrets ({why})"
@@ -61,19 +72,24 @@ pub fn check(args: &JobArgs, wanted: &StatefulSet, pods: &[Pod]) -> Result<()> {
     Ok(())
 }
 
-/// The line in which `openssl` rejects the certificate. Other failures say nothing about it.
+/// The line in which `openssl` rejects the certificate. `None` only if it accepts it.
 fn objection(words: &str, signs: &[&str]) -> Result<Option<String>> {
     let mut command = Command::new("timeout");
     command.args(["20", "openssl"]).args(words.split_whitespace());
-    let done = command.current_dir(DIRECTORY).stdin(Stdio::null()).output();
-    let done = done.context("cannot run openssl")?;
-    if done.status.success() {
-        return Ok(None);
+    command.current_dir(DIRECTORY).stdin(Stdio::null());
+    let mut said = String::new();
+    // The Job's NetworkPolicy may take a moment.
+    for _ in 0..3 {
+        let done = command.output().context("cannot run openssl")?;
+        if done.status.success() {
+            return Ok(None);
+        }
+        said = format!("{}\n{}", done.status, String::from_utf8_lossy(&done.stderr));
+        if let Some(line) = said.lines().find(|line| signs.iter().any(|sign| line.contains(*sign)))
+        {
+            return Ok(Some(line.to_owned()));
+        }
+        std::thread::sleep(POLL);
     }
-    let said = String::from_utf8_lossy(&done.stderr);
-    let line = said.lines().find(|line| signs.iter().any(|sign| line.contains(*sign)));
-    if line.is_none() {
-        warn(&format!("the certificate was not checked: {}", said.trim()));
-    }
-    Ok(line.map(str::to_owned))
+    bail!("openssl could not check tls.crt and ca.crt: {}", said.trim())
 }
