@@ -133,7 +133,6 @@ impl Api {
         let scope = match path.split(['/', '?']).next() {
             Some("nodes") => "api/v1".to_owned(),
             Some("statefulsets") => format!("apis/apps/v1/namespaces/{}", self.namespace),
-            Some("jobs") => format!("apis/batch/v1/namespaces/{}", self.namespace),
             _ => format!("api/v1/namespaces/{}", self.namespace),
         };
         // The kubelet renews the token.

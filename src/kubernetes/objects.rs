@@ -111,6 +111,14 @@ impl Pod {
         find(&self.0["status"]["conditions"], "type", "Ready")["status"] == "True"
     }
 
+    /// Whether it is or has ever been ready. Otherwise that condition dates from its first status.
+    pub fn has_served(&self) -> bool {
+        let conditions = &self.0["status"]["conditions"];
+        let ready = text(&find(conditions, "type", "Ready")["lastTransitionTime"]);
+        let initialized = text(&find(conditions, "type", "Initialized")["lastTransitionTime"]);
+        self.is_ready() || ready > initialized
+    }
+
     pub fn is_unschedulable(&self) -> bool {
         find(&self.0["status"]["conditions"], "type", "PodScheduled")["status"] == "False"
     }

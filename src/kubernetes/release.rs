@@ -31,9 +31,9 @@ impl Release {
         live.0.revision() == self.wanted.0.revision()
     }
 
-    fn list(&self, resource: &str, application: &str) -> Result<Vec<Value>> {
+    fn list(&self, resource: &str) -> Result<Vec<Value>> {
         let instance = text(&self.wanted.0["metadata"]["labels"][INSTANCE]);
-        let selector = format!("app.kubernetes.io/name={application},{INSTANCE}={instance}");
+        let selector = format!("app.kubernetes.io/name=sordini,{INSTANCE}={instance}");
         self.api.list(resource, &selector)
     }
 
@@ -43,12 +43,12 @@ impl Release {
     }
 
     pub fn pods(&self) -> Result<Vec<Pod>> {
-        let all = self.list("pods", "sordini")?.into_iter();
+        let all = self.list("pods")?.into_iter();
         Ok(all.filter(|pod| self.ordinal("", pod).is_some()).map(Pod).collect())
     }
 
     pub fn claims(&self) -> Result<Vec<Claim>> {
-        let all = self.list("persistentvolumeclaims", "sordini")?.into_iter();
+        let all = self.list("persistentvolumeclaims")?.into_iter();
         let claim = |object: Value| Some(Claim { node: self.ordinal("data-", &object)?, object });
         Ok(all.filter(|object| !object.is_terminating()).filter_map(claim).collect())
     }
@@ -57,19 +57,6 @@ impl Release {
     pub fn delete_claim(&self, claim: &Claim) -> Result<()> {
         self.api.delete(&claim.path())?;
         self.api.delete(&format!("pods/{}-{}", self.wanted.0.name(), claim.node))
-    }
-
-    /// Deletes the Jobs of earlier values. Without Helm nothing else would, and a return to those
-    /// values would find its Jobs completed.
-    pub fn delete_earlier_jobs(&self) -> Result<()> {
-        let created = |job: &Value| text(&job["metadata"]["creationTimestamp"]).to_owned();
-        let jobs = self.list("jobs", "sordini-job")?;
-        let own = jobs.iter().filter(|job| job.revision() == self.wanted.0.revision());
-        let own = own.map(created).min().unwrap_or_default();
-        for job in jobs.iter().filter(|job| created(job) < own) {
-            self.api.delete(&format!("jobs/{}?propagationPolicy=Background", job.name()))?;
-        }
-        Ok(())
     }
 
     /// Sets the number of pods, unless other values have been applied meanwhile.

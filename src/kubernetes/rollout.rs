@@ -29,19 +29,33 @@ enum Obstacle {
 /// `is_stuck` says whether a pod has been running but unready for a while.
 fn obstacles<'a>(
     pods: &'a [Pod],
+    replicas: i32,
     (hash, new): (&str, PodSpec<'_>),
     is_stuck: impl Fn(&Pod) -> bool,
 ) -> Vec<(&'a Pod, Obstacle)> {
-    // Working pods are given up only for a template that is known to start.
-    let is_proven = pods.iter().any(|pod| pod.template_hash() == hash && is_stuck(pod));
+    let updated = || pods.iter().filter(|pod| pod.template_hash() == hash);
+    let is_waiting = updated().any(&is_stuck);
     let outdated = pods.iter().filter(|pod| pod.template_hash() != hash && !pod.0.is_terminating());
     let judge = |pod: &'a Pod| {
         if !pod.is_running() || is_stuck(pod) {
             return Some((pod, Obstacle::Broken));
         }
-        (is_proven && !pod.spec().accepts(new)).then_some((pod, Obstacle::Incompatible))
+        (is_waiting && !pod.spec().accepts(new)).then_some((pod, Obstacle::Incompatible))
     };
-    outdated.filter_map(judge).collect()
+    let mut found: Vec<(&'a Pod, Obstacle)> = outdated.filter_map(judge).collect();
+    if is_waiting || updated().any(Pod::is_ready) {
+        return found;
+    }
+    // The template may not start, while a pod that has served may only lack its quorum. So such a
+    // pod is given up only if no other can try the template.
+    let staying = pods.iter().filter(|pod| !pod.0.is_terminating()).count() as i32;
+    let is_untried = updated().next().is_none() && staying >= replicas;
+    if is_untried && found.iter().all(|(pod, _)| pod.has_served()) {
+        found.sort_by_key(|(pod, _)| !pod.is_running());
+        return Vec::from_iter(found.pop());
+    }
+    found.retain(|(pod, _)| !pod.has_served());
+    found
 }
 
 /// The StatefulSet and the hash of its template, as soon as it has this Job's values.
@@ -65,8 +79,6 @@ fn applied(release: &Release) -> Result<(StatefulSet, String)> {
 
 /// Runs until no pod is outdated, and no node is surplus.
 pub fn run(release: &Release, args: &JobArgs) -> Result<()> {
-    applied(release)?;
-    release.delete_earlier_jobs()?;
     let uid = |pod: &Pod| text(&pod.0["metadata"]["uid"]).to_owned();
     let mut unready_since = BTreeMap::<String, Instant>::new();
     let (mut is_settled, mut was_rolling, mut rolling_at) = (false, false, Instant::now());
@@ -75,7 +87,7 @@ pub fn run(release: &Release, args: &JobArgs) -> Result<()> {
         let unready = pods.iter().filter(|pod| pod.is_running() && !pod.is_ready()).map(uid);
         let since = |uid: &String| unready_since.get(uid).copied().unwrap_or_else(Instant::now);
         unready_since = unready.map(|uid| (uid.clone(), since(&uid))).collect();
-        let found = obstacles(&pods, (hash.as_str(), live.pod()), |pod| {
+        let found = obstacles(&pods, live.replicas(), (hash.as_str(), live.pod()), |pod| {
             unready_since.get(&uid(pod)).is_some_and(|since| since.elapsed() >= STUCK_AFTER)
         });
         let is_switch = found.iter().any(|(_, why)| *why == Obstacle::Incompatible);
@@ -169,9 +181,30 @@ mod tests {
             ("ready", "tls", "stuck", Some(Obstacle::Incompatible)),
         ] {
             let pods = [pod("old", old), pod(template, new)];
-            let found = obstacles(&pods, (template, pods[1].spec()), |pod| pod.0.name() == "stuck");
+            let found =
+                obstacles(&pods, 2, (template, pods[1].spec()), |pod| pod.0.name() == "stuck");
             let found = Vec::from_iter(found.into_iter().map(|(_, why)| why));
             assert_eq!(found, Vec::from_iter(expected), "{old}, then {template} {new}");
+        }
+    }
+
+    #[test]
+    fn a_lost_quorum_costs_one_pod_until_the_template_starts() {
+        let served = || {
+            let mut old = pod("old", "stuck");
+            old.0["status"]["conditions"][0]["lastTransitionTime"] = json!("2026-01-01T00:00:00Z");
+            old
+        };
+        for (third, expected) in [
+            (Some(served()), 1_usize),
+            (None, 0),
+            (Some(pod("new", "waiting")), 0),
+            (Some(pod("new", "stuck")), 2),
+        ] {
+            let mut pods = vec![served(), served()];
+            pods.extend(third);
+            let found = obstacles(&pods, 3, ("new", pods[0].spec()), |pod| pod.0.name() == "stuck");
+            assert_eq!(found.len(), expected);
         }
     }
 }
