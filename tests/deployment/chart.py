@@ -66,8 +66,9 @@ class Release:
         """The same without Helm's hooks, lookups and order."""
         self.values |= values
         self.run(
-            f"""helm template sordini {CHART} -f - | k apply -f - -o name > applied
-            k wait --for condition=Complete --timeout {TIMEOUT}s $(grep ^job applied)
+            f"""helm template sordini {CHART} -f - --set jobs.enabled=true > all.yaml
+            k apply -f all.yaml -o name > applied
+            k wait --for condition=Complete --timeout {TIMEOUT}s $(grep ^job applied | sort -r)
             k rollout status statefulset/sordini""",
             json.dumps(self.values),
         )

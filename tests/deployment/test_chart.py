@@ -37,9 +37,23 @@ def matches(selector: dict[str, str], labelled: dict[str, Any]) -> bool:
 
 
 class Chart(unittest.TestCase):
-    def test_an_upgrade_accepts_values_that_earlier_charts_ignored(self) -> None:
-        done = helm({"replicaCount": 5, "persistence": {"size": "1Ti"}}, "template", "--is-upgrade")
-        self.assertEqual(done.returncode, 0, done.stderr)
+    def test_values_of_earlier_charts_render_and_need_no_role(self) -> None:
+        ignored = {"replicaCount": 5, "persistence": {"size": "1Ti"}, "monitoring": {"on": True}}
+        chart = Rendered(**ignored, tieredStorage=False)
+        self.assertEqual(chart.template, Rendered().template)
+        self.assertEqual(chart.all("Job") + chart.all("Role"), [])
+
+    def test_jobs_get_no_sidecar_and_change_only_named_objects(self) -> None:
+        chart = Rendered(topics={"a": {}}, jobs={"podAnnotations": {"linkerd.io/inject": "x"}})
+        roles = {role["metadata"]["name"]: role["rules"] for role in chart.all("Role")}
+        self.assertEqual(len(roles), 3)
+        for pod in (job["spec"]["template"] for job in chart.all("Job")):
+            self.assertTrue(matches({"sidecar.istio.io/inject": "false"}, pod))
+            self.assertEqual(pod["metadata"]["annotations"]["linkerd.io/inject"], "x")
+            for rule in roles.pop(pod["spec"]["serviceAccountName"]):
+                if set(rule["verbs"]) - {"get", "list"}:
+                    self.assertIn("resourceNames", rule)
+                    self.assertFalse(matches({"sordini/job": "declare"}, pod))
 
     def test_the_check_looks_for_the_password_of_each_user(self) -> None:
         sasl = {"mechanisms": ["SCRAM-SHA-512"], "adminSecret": "admin"}
@@ -79,7 +93,9 @@ class Chart(unittest.TestCase):
 
     def test_selectors_match_the_nodes_and_policies_admit_the_jobs(self) -> None:
         labels = {"team": "data", "app.kubernetes.io/name": "other"}
-        chart = Rendered(allowedClients=[{"podSelector": {}}], commonLabels=labels)
+        chart = Rendered(
+            allowedClients=[{"podSelector": {}}], commonLabels=labels, topics={"a": {}}
+        )
         self.assertTrue(all(matches({"team": "data"}, one) for one in chart.objects))
         [budget], policies = chart.all("PodDisruptionBudget"), chart.all("NetworkPolicy")
         self.assertEqual(budget["spec"]["maxUnavailable"], 1)
@@ -101,6 +117,7 @@ class Chart(unittest.TestCase):
     def test_the_usual_values_reach_the_pod(self) -> None:
         volume, mount = {"name": "x", "configMap": {"name": "x"}}, {"name": "x", "mountPath": "/x"}
         chart = Rendered(
+            jobs={"enabled": True},
             platformAssignsUser=True,
             containerSecurityContext={"readOnlyRootFilesystem": False},
             affinity={"nodeAffinity": {}},
@@ -164,14 +181,14 @@ class Chart(unittest.TestCase):
             ({"tieredStorage": {"url": "gs://bucket", "account": "logs"}}, "only az://"),
             ({"founders": 1, "replicas": 2}, "grows to at least 3"),
             ({"antiAffinity": "none"}, "expected required or preferred"),
-            ({"replicaCount": 5}, "or use replicas"),
-            ({"persistence": {"size": "1Ti"}}, "or use storage"),
+            ({"replicaCount": 5, "strictValues": True}, "replicaCount (use replicas)"),
+            ({"decommissioned": [3], "replicas": 4}, "delete node 3's claim"),
             ({"storage": {"size": "20GB"}}, "size"),
-            ({"external": {"typ": "NodePort"}}, "typ"),
+            ({"external": {"typ": "NodePort"}, "strictValues": True}, "external.typ"),
             ({"external": {"type": "LoadBalancer", "host": "kafka"}}, "needs {id}"),
             ({"http": {"tls": True}}, "needs tls.secret"),
             ({"users": {"a": {"secret": "a"}}}, "add SCRAM"),
-            ({"acls": [acl]}, "nothing enforces them"),
+            ({"acls": [acl], "configSecret": "any"}, "nothing enforces them"),
             ({"topics": {"a": {}}, "jobs": {"enabled": False}}, "need jobs.enabled"),
         ]:
             self.assertIn(error, helm(values, "template").stderr)

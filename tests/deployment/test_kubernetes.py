@@ -8,7 +8,7 @@ from machine.builds import PREVIOUS
 
 SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule required"
 JAAS = "KAFKA_LISTENER_NAME_CLIENT_SCRAM___SHA___512_SASL_JAAS_CONFIG"
-WATCH = f"watch --check all --rate 20 --partitions 5 --replicas 3 --stall 5 --timeout {TIMEOUT}"
+WATCH = "watch --check all --rate 20 --partitions 5 --replicas 3 --stall 5 --timeout 120"
 
 
 class Lifecycle(KubernetesTest):
@@ -49,7 +49,9 @@ class Lifecycle(KubernetesTest):
         release.assert_healthy(5)
         release.sordini("cluster rebalance")
         self.assertTrue(all(node["replicas"] for node in release.assert_healthy(5)))
-        release.upgrade(replicas=3)
+        self.assertEqual(release.get("jobs")["items"], [])
+        release.assert_refused("jobs.enabled=true", replicas=3)
+        release.upgrade(replicas=3, jobs={"enabled": True})
         release.assert_healthy(3)
         release.until("[ $(k get pvc -o name | wc -l) = 3 ]")
         self.assertEqual(release.processes(), processes)
@@ -195,6 +197,38 @@ class Upgrades(KubernetesTest):
         release.run("k delete pvc data-sordini-3")
         release.upgrade(replicas=4)
         release.assert_healthy(4)
+
+    def test_a_release_of_the_previous_chart_needs_no_new_rights(self) -> None:
+        self.need_previous()
+        release = Release(self)
+        # Only the API server takes part, so no node has to run.
+        release.values |= {"replicas": 5, "replicaCount": 1, "nodeSelector": {"no": "machine"}}
+        release.values["storage"] = {"size": "1.5Gi", "className": "none"}
+        kinds = "statefulsets,services,secrets,networkpolicies,poddisruptionbudgets"
+        user = "--kube-as-user deployer"
+        release.run(
+            f"""k create role deployer --verb '*' --resource {kinds}
+            k create rolebinding deployer --role deployer --user deployer
+            helm install sordini {PREVIOUS.directory}{CHART} -f - {user}
+            helm upgrade sordini {CHART} --reuse-values {user}""",
+            json.dumps(release.values),
+        )
+        release.upgrade(user)
+        release.assert_refused("cluster decommission", replicas=3, decommissioned=[4])
+        release.assert_refused("replicas=0", tls={"secret": "tls"})
+        release.assert_refused("set founders=3", founders=5)
+        release.assert_refused("restore storage.className", storage={"size": "1.5Gi"})
+        larger = {"size": "2Gi", "className": "none"}
+        release.assert_refused("--cascade=orphan", storage=larger)
+        old_jobs = {"image": image(PREVIOUS.image), "jobs": {"enabled": True}, "nodeSelector": {}}
+        release.assert_refused("cluster decommission", replicas=3, **old_jobs)
+
+        release.run("k delete statefulset sordini --cascade=orphan")
+        release.upgrade(user, storage=larger)
+        release.upgrade(user, replicas=0)
+        release.run("k wait statefulset/sordini --for jsonpath={.status.replicas}=0 --timeout 10m")
+        release.assert_refused("cluster decommission", replicas=3)
+        release.upgrade(user, replicas=3, decommissioned=[3, 4], tls={"secret": "tls"})
 
     def test_the_previous_image_works_and_an_unreachable_store_refuses_nothing(self) -> None:
         self.need_previous()

@@ -11,11 +11,13 @@ image:
   pullSecrets: []
 
 # The number of nodes. Their IDs are the pod ordinals, from 0. With 0, the cluster is stopped.
-# Lowering it otherwise decommissions the last nodes, and deletes their volumes.
+# If it is lowered otherwise, the Jobs decommission the last nodes, and delete their volumes.
 replicas: 3
 # How many of them form the cluster; the others join it. It cannot change after the installation,
 # except from 1, which is a single broker and counts as 3 once there are more replicas.
 founders: 3
+# Without Jobs: the IDs of the nodes that you have decommissioned, so that `replicas` may drop them.
+decommissioned: []
 
 # Broker configuration keys. The chart sets the node ID, listeners, voters and data directory.
 config:
@@ -151,8 +153,15 @@ platformAssignsUser: false
 
 # The Jobs that check and complete each upgrade. They need a Role, and access to the API server.
 jobs:
-  enabled: true
+  # With `auto`, `helm install` enables them, an upgrade keeps what the release has, and
+  # `helm template` omits them. Topics, users, ACLs and quotas enable them too.
+  enabled: auto
   # The default is a small request, with the nodes' limits.
   resources: {}
+  # They override those that turn off the sidecars of Istio, Kuma, Linkerd and Consul. A mesh that
+  # requires mTLS must inject a native sidecar, which ends with the Job.
   podLabels: {}
   podAnnotations: {}
+
+# Refuse unknown values, instead of warning.
+strictValues: false

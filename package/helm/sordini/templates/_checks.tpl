@@ -2,7 +2,7 @@
 
 {{/*
 Values files may have keys of their own, such as YAML anchors, and earlier charts ignored those. So
-they get a warning. Only a new installation fails, and only for another chart's name for our value.
+they only get a warning, unless strictValues is set.
 */}}
 {{- define "sordini.unknownValues" -}}
 {{- $sections := dict
@@ -11,16 +11,19 @@ they get a warning. Only a new installation fails, and only for another chart's 
   "sasl" "mechanisms adminSecret"
   "http" "tls tokenSecret"
   "storage" "size className"
+  "external" "type host addressType nodePort tlsSecret annotations serviceSpec"
+  "monitoring" "serviceMonitor rules labels"
+  "jobs" "enabled resources podLabels podAnnotations"
   "tieredStorage" "url region account endpoint credentialsSecret caSecret" -}}
 {{- $others := regexSplit "\\s+" `global enabled replicas founders config configSecret clientSecret
-  topics users acls quotas external rackLabel monitoring allowedClients safeStopSeconds
+  topics users acls quotas rackLabel decommissioned allowedClients safeStopSeconds
   serviceAccountName resources antiAffinity affinity topologySpreadConstraints nodeSelector
   tolerations priorityClassName clusterDomain commonLabels podLabels podAnnotations
   serviceAnnotations extraEnv extraVolumes extraVolumeMounts podSecurityContext
-  containerSecurityContext platformAssignsUser jobs` -1 -}}
+  containerSecurityContext platformAssignsUser strictValues` -1 -}}
 {{- range $key, $value := .Values -}}
   {{- if hasKey $sections $key -}}
-    {{- range $field, $given := $value -}}
+    {{- range $field, $given := $value | default dict -}}
       {{- $isKnown := get $sections $key | splitList " " | has $field -}}
       {{- if not (or $isKnown (kindIs "invalid" $given)) -}}
         {{- printf " %s.%s" $key $field -}}
@@ -32,15 +35,24 @@ they get a warning. Only a new installation fails, and only for another chart's 
 {{- end -}}
 {{- end }}
 
-{{- define "sordini.checkValues" -}}
+{{- define "sordini.unknownValuesWithHints" -}}
 {{- $ours := dict
   "replicaCount" "replicas" "persistence" "storage" "externalAccess" "external" "auth" "sasl"
   "storage.storageClass" "storage.className" "storage.storageClassName" "storage.className"
   "tls.secretName" "tls.secret" "tls.existingSecret" "tls.secret"
   "sasl.mechanism" "sasl.mechanisms" -}}
-{{- range $key := include "sordini.unknownValues" . | splitList " " -}}
-  {{- with and $.Release.IsInstall (get $ours $key) -}}
-    {{- fail (printf "%s has no effect: remove it, or use %s" $key .) -}}
+{{- range include "sordini.unknownValues" . | splitList " " | compact -}}
+  {{- print " " . }}{{ with get $ours . }} (use {{ . }}){{ end -}}
+{{- end -}}
+{{- end }}
+
+{{- define "sordini.checkValues" -}}
+{{- with and .Values.strictValues (include "sordini.unknownValuesWithHints" .) -}}
+  {{- fail (print "strictValues: the chart has no such values:" .) -}}
+{{- end -}}
+{{- range .Values.decommissioned -}}
+  {{- if lt (int .) (int $.Values.replicas) -}}
+    {{- fail (printf "decommissioned: lower replicas, or delete node %v's claim and entry" .) -}}
   {{- end -}}
 {{- end -}}
 {{- $external := .Values.external | default dict -}}
@@ -58,7 +70,7 @@ they get a warning. Only a new installation fails, and only for another chart's 
   {{- fail "users.admin: that user's password is in sasl.adminSecret" -}}
 {{- end -}}
 {{- $authorizer := get (.Values.config | default dict) "authorizer.class.name" -}}
-{{- if and .Values.acls (not $authorizer) (not .Values.configSecret) -}}
+{{- if and .Values.acls (not $authorizer) -}}
   {{- fail (print "acls: nothing enforces them until config has authorizer.class.name: "
     "org.apache.kafka.metadata.authorizer.StandardAuthorizer") -}}
 {{- end -}}

@@ -17,7 +17,7 @@ metadata:
   {{- end }}
 {{- end }}
 
-{{/* `prepare` needs its own, since the running release may have none. */}}
+{{/* Each Job has its own account. That of a hook is deleted once the hook has succeeded. */}}
 {{- define "sordini.jobAccess" -}}
 {{- $name := include "sordini.name" .root -}}
 {{- $pods := list }}{{ $claims := list -}}
@@ -36,6 +36,10 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 {{ include "sordini.jobAccessMetadata" . }}
 rules:
+  {{- if eq .step "declare" }}
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
+  - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ $name }}]}
+  {{- else }}
   - {apiGroups: [""], resources: [pods, persistentvolumeclaims], verbs: [list]}
   - {apiGroups: [""], resources: [pods], verbs: [delete], resourceNames: {{ toJson $pods }}}
   - apiGroups: [""]
@@ -45,11 +49,7 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     resourceNames: [{{ $name }}]
-  {{- if eq .step "prepare" }}
-    verbs: [get, patch, create, delete]
-  {{- else }}
-    verbs: [get, patch]
-  - {apiGroups: [batch], resources: [jobs], verbs: [list, delete]}
+    verbs: [get, patch{{ if eq .step "prepare" }}, create, delete{{ end }}]
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -68,7 +68,8 @@ spec:
   policyTypes: [Ingress]
   ingress:
     # A new certificate is tried on the peer port.
-    - ports: [{port: 9092}{{ if and .hook .root.Values.tls.secret }}, {port: 9093}{{ end }}]
+    {{- $triesPeers := and (eq .step "prepare") .root.Values.tls.secret }}
+    - ports: [{port: 9092}{{ if $triesPeers }}, {port: 9093}{{ end }}]
       from:
         - podSelector:
             matchLabels: {{- include "sordini.jobSelector" .root | nindent 14 }}
@@ -84,7 +85,7 @@ spec:
 {{- $isEarly := eq $step "prepare" -}}
 {{- $secrets := include "sordini.secrets" . | fromYaml -}}
 {{- if not .Values.clientSecret }}{{ $_ := unset $secrets "client" }}{{ end -}}
-{{- with (.Values.tieredStorage).credentialsSecret -}}
+{{- with (.Values.tieredStorage | default dict).credentialsSecret -}}
   {{- $_ := set $secrets "credentials" . -}}
 {{- end -}}
 {{- $users := ne $step "rollout" | ternary (.Values.users | default dict) dict -}}
@@ -113,17 +114,25 @@ metadata:
 spec:
   {{- if $hook }}
   backoffLimit: 0
+  {{- end }}
+  {{- if not (or $isEarly (include "sordini.isOnline" .)) }}
+  # `kubectl apply` deletes nothing, and a return to these values must run this Job again.
+  ttlSecondsAfterFinished: 300
+  {{- else if $hook }}
   ttlSecondsAfterFinished: 86400
   {{- end }}
   podFailurePolicy:
     rules: [{action: Ignore, onPodConditions: [{type: DisruptionTarget, status: "True"}]}]
   template:
     metadata:
-      labels: {{ merge (fromYaml $labels) ($jobs.podLabels | default dict) | toJson }}
-      annotations: {{ $jobs.podAnnotations | default dict | toJson }}
+      {{- /* A service mesh's sidecar would keep the pod from ever completing. */}}
+      labels: {{ merge (fromYaml $labels) ($jobs.podLabels | default dict)
+        (dict "sidecar.istio.io/inject" "false" "kuma.io/sidecar-injection" "disabled") | toJson }}
+      annotations: {{ merge (dict) ($jobs.podAnnotations | default dict) (dict
+        "linkerd.io/inject" "disabled" "consul.hashicorp.com/connect-inject" "false") | toJson }}
     spec:
       {{- include "sordini.podFields" . | nindent 6 }}
-      serviceAccountName: {{ $name }}-{{ $isEarly | ternary "prepare" "rollout" }}
+      serviceAccountName: {{ $name }}-{{ $step }}
       restartPolicy: Never
       terminationGracePeriodSeconds: 1
       affinity: {{ pick (.Values.affinity | default dict) "nodeAffinity" | toJson }}
@@ -206,7 +215,13 @@ echo localhost:9094 > /tmp/address
 {{- if not .Values.http.tokenSecret }}
 echo http.token=generated-by-the-chart >> $config
 {{- end }}
-is_current || { echo "warning: this image is too old to check or complete an upgrade"; exit; }
+if ! is_current; then
+  {{- if eq $step "prepare" }}
+  {{- include "sordini.oldImageScript" . | nindent 2 }}
+  {{- end }}
+  echo "warning: this image is too old to check the configuration, or to replace broken pods"
+  exit
+fi
 set --
 {{- if eq $step "prepare" }}
 {{- $entries := dict "admin" "password" "client" "client.properties" "http" "token" }}

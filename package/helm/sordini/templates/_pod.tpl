@@ -40,7 +40,7 @@ securityContext: {{ include "sordini.override" (list $context .Values.containerS
   "config" .Values.configSecret
   "external" (and (.Values.external).type .Values.external.tlsSecret)
   "http" (include "sordini.tokenSecret" .)
-  "store" (.Values.tieredStorage).caSecret
+  "store" (.Values.tieredStorage | default dict).caSecret
   "tls" .Values.tls.secret }}
 {{- with $secret }}
 {{ $directory }}: {{ . | quote }}

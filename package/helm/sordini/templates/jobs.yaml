@@ -2,15 +2,17 @@
 `prepare` runs before an upgrade, and may refuse it. `rollout` is no hook, since with --wait Helm
 would run it only after the rolling update that it has to unblock. src/kubernetes has their code.
 */}}
-{{- $declares := or .Values.topics .Values.users .Values.acls .Values.quotas }}
-{{- if dig "enabled" true (.Values.jobs | default dict) }}
+{{- $declares := include "sordini.declares" . }}
+{{- if include "sordini.hasJobs" . }}
 {{- range $step, $hook := dict "prepare" "pre-upgrade,pre-rollback" "rollout" "" }}
 {{- $job := dict "root" $ "step" $step "hook" $hook }}
 {{ include "sordini.jobAccess" $job }}
 {{ include "sordini.job" $job }}
 {{- end }}
 {{- if and $declares (int .Values.replicas) }}
-{{ include "sordini.job" (dict "root" . "step" "declare" "hook" "post-install,post-upgrade") }}
+{{- $job := dict "root" . "step" "declare" "hook" "post-install,post-upgrade" }}
+{{ include "sordini.jobAccess" $job }}
+{{ include "sordini.job" $job }}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -37,4 +39,8 @@ data:
 {{- end }}
 {{- else if $declares }}
 {{- fail "topics, users, acls and quotas need jobs.enabled" }}
+{{- else }}
+{{- with include "sordini.obstacle" . }}
+{{- fail (print . ". With jobs.enabled=true, the chart scales, switches TLS and grows volumes.") }}
+{{- end }}
 {{- end }}

@@ -5,6 +5,10 @@ metadata:
   name: {{ include "sordini.name" . }}-nodes
   labels: {{- include "sordini.labels" . | nindent 4 }}
     sordini/service: nodes
+  # For the next upgrade.
+  annotations:
+    sordini/jobs: {{ include "sordini.hasJobs" . | default "false" | quote }}
+    sordini/nodes: {{ int .Values.replicas | default (include "sordini.liveNodes" .) | quote }}
 spec:
   clusterIP: None
   # Nodes become ready only after they have found each other by these names.
