@@ -10,7 +10,6 @@ use sordini_wire::message::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
 use sordini_wire::primitive::Records;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
@@ -48,19 +47,18 @@ fn others_are_served_while_a_batch_is_compressed_and_those_behind_it_keep_their_
     let mut other = Wire::connect(broker.addr, PATIENCE).expect("a connection");
     producer.create("orders").expect("a topic");
     let values = [text(900_000), b"short".to_vec(), text(100_000), b"last".to_vec()];
-    let done = AtomicBool::new(false);
     let served = thread::scope(|threads| {
-        threads.spawn(|| {
+        let producing = threads.spawn(|| {
             values.iter().for_each(|v| producer.send(&request(v), PRODUCE).expect("it is taken"));
             for offset in 0..values.len() {
                 let answer: ProduceResponse = producer.receive(PRODUCE).expect("an answer");
                 let answer = &answer.responses[0].partition_responses[0];
                 assert_eq!((answer.error_code, answer.base_offset), (0, offset as i64));
             }
-            done.store(true, Ordering::Relaxed);
         });
         let mut served = 0;
-        while !done.load(Ordering::Relaxed) {
+        // More requests would only starve the worker, which has a lower priority.
+        while served <= 20 && !producing.is_finished() {
             let request = MetadataRequest::default();
             let _: MetadataResponse = other.ask(&request, METADATA).expect("an answer");
             served += 1;
