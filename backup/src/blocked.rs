@@ -12,6 +12,8 @@ pub enum Remedy {
     Force,
     /// With both, for a store that has lost all its objects.
     ForceAndSkipDamaged,
+    /// With `--force`, after making sure that the old cluster has stopped.
+    ConfirmStopped,
     /// Without `--take-over`.
     OmitTakeOver,
     /// Without this source.

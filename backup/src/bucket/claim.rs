@@ -4,6 +4,7 @@
 
 use super::survey::{self, Survey};
 use super::{absent, get, retry, watch};
+use crate::Remedy;
 use crate::host::Host;
 use anyhow::{Context, Result, bail, ensure};
 use sordini_core::metadata::remote::Owner;
@@ -56,10 +57,12 @@ pub fn refuse_silenced(host: &dyn Host, survey: &Survey, own: u64, access: Acces
     let number = survey.highest_number().max(own);
     ensure!(
         access != Access::TakeOver || read(host, number)?.is_some(),
-        "{} is missing or corrupt. Without it a cluster writes nothing to the store, so it may \
-         still be running. Make sure that it has stopped and add --force, or restore a copy with \
-         --read-only",
-        Owner::key(number)
+        Remedy::ConfirmStopped.error(format!(
+            "{} is missing or corrupt. Without it a cluster writes nothing to the store, so it may \
+             still be running. Make sure that it has stopped and add --force, or restore a copy \
+             with --read-only",
+            Owner::key(number)
+        ))
     );
     Ok(())
 }

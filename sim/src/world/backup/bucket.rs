@@ -147,7 +147,9 @@ impl Trial<'_> {
         loop {
             let tool = || self.execute(&|to, access| plan(&self.machine, to, access), &target);
             let Some(error) = self.fill_target(&mut mishaps, &tool)? else { break };
-            if super::remedy(&error) == Some(&Remedy::SkipDamaged)
+            if self.needs_confirmation(&error) {
+                self.access = Access::Force;
+            } else if super::remedy(&error) == Some(&Remedy::SkipDamaged)
                 && self.has_losses()
                 && !target.skip_damaged
             {

@@ -413,6 +413,7 @@ impl Trial<'_> {
                 Some(Remedy::ForceAndSkipDamaged) if self.has_losses() => {
                     (self.access, target.skip_damaged) = (Access::Force, true);
                 }
+                _ if self.needs_confirmation(&error) => self.access = Access::Force,
                 Some(Remedy::Force) if may_be_later => self.access = Access::Force,
                 Some(Remedy::SkipDamaged) if harmful.is_some() => target.skip_damaged = true,
                 Some(Remedy::OmitTakeOver) => self.access = Access::ReadOnly,

@@ -7,6 +7,7 @@ use crate::heap::{MS, Nanos, SECOND};
 use crate::scenario::{OldCluster, RestoreFaults};
 use crate::store::objects::{self, Kind};
 use crate::world::{Death, World};
+use sordini_backup::Remedy;
 use sordini_backup::import::Target;
 use sordini_backup::restore::{Access, Plan};
 use sordini_btree::{BTreeMap, BTreeSet};
@@ -81,6 +82,13 @@ impl Trial<'_> {
             newer.iter().map(|(_, new)| lost.start.max(new.start)..lost.end.min(new.end))
         });
         both.filter(|offsets| !offsets.is_empty()).collect()
+    }
+
+    /// Whether an error rightly asks for `--force`: a lost claim may have silenced the cluster.
+    pub(super) fn needs_confirmation(&self, error: &anyhow::Error) -> bool {
+        self.access == Access::TakeOver
+            && super::remedy(error) == Some(&Remedy::ConfirmStopped)
+            && self.machine.store.borrow().losses.has(Kind::Claim)
     }
 
     /// Plans a restore, keeps what it announces, and carries it out.
