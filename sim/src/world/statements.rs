@@ -230,8 +230,10 @@ impl World {
             let named = [remedies(&exit, "problems"), remedies(&exit, "warnings")].concat();
             for id in full {
                 let node = &mut self.nodes[id as usize];
+                // A single broker's `node.id` is not its index.
+                let own = node.shard.node().me().0 as u64;
                 let is_own = |(at, remedy): &(Option<u64>, Remedy)| {
-                    at.is_none_or(|at| at == u64::from(id)) && remedy.action <= Action::StartNode
+                    at.is_none_or(|at| at == own) && remedy.action <= Action::StartNode
                 };
                 // One that cannot start has only its log to say so.
                 if !node.listening || named.iter().any(is_own) {
