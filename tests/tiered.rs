@@ -102,8 +102,11 @@ fn a_single_node_has_a_default_store_shows_its_tiers_and_replays() {
     let shell = start(&data, "", &["--record", &recording]);
     fill(|words, input| shell.fed(words, input));
     assert_eq!(shell.ok(CONSUME), lines(0..250));
-    let chunks = files(&data.join("remote/topics")).len() as u64;
-    assert_eq!(metric(&shell, &format!("{KAFKA}logmetadatacount")), chunks);
+    // Chunks that a merge has replaced stay for a while.
+    until("the metric counts the chunks", || {
+        let chunks = files(&data.join("remote/topics")).len() as u64;
+        metric(&shell, &format!("{KAFKA}logmetadatacount")) == chunks
+    });
     for name in ["logsizebytes", "copybytes_total", "fetchbytes_total"] {
         assert!(metric(&shell, &format!("{KAFKA}{name}")) > 2_500_000, "{name}");
     }
