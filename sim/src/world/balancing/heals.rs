@@ -57,7 +57,9 @@ impl World {
         for node in offloaded.nodes.values_mut() {
             node.used = node.used.saturating_sub(self.uploaded_bytes(node.id));
         }
-        let led = layout.partitions.iter().filter(|partition| partition.leader.is_some());
+        // A copy is read from the leader, which may be the only replica with all records.
+        let is_source = |id: u32| self.can_work(&self.nodes[id as usize]);
+        let led = layout.partitions.iter().filter(|one| one.leader.is_some_and(is_source));
         let possible = led.filter(|one| layout.can_relieve(one) || offloaded.can_replace(one));
         let names = Vec::from_iter(possible.map(|partition| &partition.name));
         let own =

@@ -123,7 +123,7 @@ impl World {
         })
     }
 
-    fn can_work(&self, node: &Node) -> bool {
+    pub(super) fn can_work(&self, node: &Node) -> bool {
         let own = self.strikes.iter().filter(|s| s.hit.as_ref().is_some_and(|h| h.node == node.id));
         let mut faults = own.map(|strike| self.scenario.faults[strike.spec].name());
         let has_room = || match node.listening {
