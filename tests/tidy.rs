@@ -157,7 +157,7 @@ fn only_the_composition_knows_both_net_and_disk() {
         ("store", &["sordini-core"]),
         ("disk", &["sordini-log", "sordini-wire"]),
         ("client", &["sordini-core", "sordini-wire"]),
-        ("admin", &["sordini-client", "sordini-core", "sordini-wire"]),
+        ("admin", &["sordini-client", "sordini-core", "sordini-wire", "sordini-mutant"]),
         ("http", &["sordini-broker", "sordini-client", "sordini-core", "sordini-wire"]),
         (
             "broker",
@@ -379,7 +379,7 @@ fn every_mutant_has_a_row_and_a_place_and_is_in_no_ordinary_build() {
         rows.filter_map(|row| Some(row.split_once('"')?.0.to_owned())).collect()
     };
     let mut places = BTreeSet::new();
-    for (path, text) in [sources("core"), sources("backup")].concat() {
+    for (path, text) in [sources("core"), sources("backup"), sources("admin")].concat() {
         if !path.starts_with("core/mutant") {
             let found = text.split("mutant!(").skip(1).filter_map(|t| t.split_once(','));
             places.extend(found.map(|(id, _)| id.trim().to_owned()));

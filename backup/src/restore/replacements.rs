@@ -12,6 +12,7 @@ use sordini_core::chunk::Unlisted;
 use sordini_core::limits;
 use sordini_core::metadata::PartitionId;
 use sordini_core::metadata::remote::{Chunk, ChunkName, CutEntry, Manifest, Position};
+use sordini_mutant::mutant;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -73,7 +74,7 @@ fn entry(own: &Manifest, owner: u64, found: &Unlisted) -> Option<CutEntry> {
     // After a take-over, equal leader epochs no longer prove equal records.
     let chunk = match found.chunk.name.owner == owner {
         true => found.chunk,
-        false => found.replacement(own, limits::DEFAULT.chunk_block_bytes)?,
+        false => mutant!(O45, found.replacement(own, limits::DEFAULT.chunk_block_bytes), None)?,
     };
     let (start, end) = (chunk.name.base, chunk.next);
     let replaced = own.chunks_from(start).iter().take_while(|old| old.name.base < end);

@@ -30,8 +30,8 @@ macro_rules! mutant {
 
 /// `mutant!(S01, right, wrong)`: `right`, unless S01 is the active mutant.
 ///
-/// A `wrong` of `true` or `false` is reached only where `right` differs. If `right` has side
-/// effects, put that literal in braces.
+/// A `wrong` of `true` or `false` counts as reached only where `right` differs, so a search
+/// skips the seeds in which only a side effect of `right` matters.
 #[cfg(feature = "mutants")]
 #[macro_export]
 macro_rules! mutant {

@@ -1345,6 +1345,46 @@ pub const MUTANTS: &[Mutant] = &[
         change: "a backup repeats its whole cut when one leader has moved",
         known_from: "Sordini 9c382412",
     },
+    Mutant {
+        id: "Y18",
+        change: "the allow entry of another mirror's fence is copied",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Y19",
+        change: "after a first cut-over, revoked rights stay on the remaining copies",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Y20",
+        change: "a mirror copies ACLs that reach beyond its topics",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Y21",
+        change: "the records that `mirror reverse` saves lack their topic's ACLs",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Y22",
+        change: "a super user's fence silently locks out an open source's readers",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "Z19",
+        change: "sole replicas are moved to a node that lacks its volume",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "O45",
+        change: "a restore ignores the chunks that a successor has merged",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
+        id: "O46",
+        change: "a replaced object is deleted without a look at its successors",
+        known_from: "Sordini 9c382412",
+    },
 ];
 
 impl Mutant {

@@ -4,6 +4,7 @@
 use super::{Metadata, MetadataRecord, NodeId, Partition, PartitionId, TopicId};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::LogId;
+use sordini_mutant::mutant;
 
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -78,7 +79,7 @@ impl Metadata {
     /// Whether an offline partition waits for an earlier data directory of this node. Its volume
     /// may just be unmounted, and mounting it would hide whatever the node has stored since.
     pub fn awaits_directory(&self, node: NodeId) -> bool {
-        self.changing.stranded.contains_key(&node)
+        mutant!(Z19, self.changing.stranded.contains_key(&node), false)
     }
 
     /// Whether a reassignment would leave a partition only on such nodes.

@@ -15,6 +15,7 @@ use sordini_client::consumer::Isolation::ReadCommitted;
 use sordini_client::{Codec, ErrorCode, Producer, ProducerConfig, Record, check_code, error_code};
 use sordini_core::acl::filter::pattern_code;
 use sordini_core::acl::{Acl, EVERYBODY, Kind, Operation, Pattern};
+use sordini_mutant::mutant;
 use sordini_wire::batch::RecordView;
 use sordini_wire::message::create_acls::{AclCreation, CreateAclsRequest};
 use sordini_wire::message::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
@@ -118,7 +119,7 @@ fn protect(there: &mut Session, topic: &str, saved: String) -> Result<Protected>
             eprintln!("sordini: warning: {saved} does not get the ineffective ACL `{acl}`");
         }
     }
-    if !lacking.is_empty() {
+    if mutant!(Y21, !lacking.is_empty(), false) {
         let creations = lacking.iter().map(|(creation, _)| AclCreation {
             resource_name: saved.as_str().into(),
             resource_pattern_type: pattern_code(false),

@@ -30,7 +30,7 @@ impl Successors {
             metadata.manifest(place).map_or(&[][..], |manifest| manifest.chunks_from(name.base))
         };
         let mut all = Successors::default();
-        if mutant!(O23, false, true) {
+        if mutant!(O46, false, true) {
             return all;
         }
         if let Some((place, name)) = ChunkName::parse(key) {

@@ -13,6 +13,7 @@ use crate::mirror::port::{Lane, Line, Port, Source, error_text};
 use crate::mirror::view::{self, Absence, View};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::Mono;
+use sordini_mutant::mutant;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
 use sordini_wire::message::delete_acls::{DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse};
@@ -327,8 +328,9 @@ impl Fencer {
             let denied = Absence::Error(ErrorCode::TOPIC_AUTHORIZATION_FAILED.0);
             let is_locked_out = view.topic(name, *source_id).is_err_and(|why| why == denied);
             let has_opening = *fence == Fence::FirstAcl
-                && (self.is_lifting || is_locked_out || self.is_source_open);
-            if *fence == Fence::FirstAcl && !has_opening && count(name, OPENING) == 0 {
+                && (self.is_lifting || is_locked_out || mutant!(Y22, self.is_source_open, false));
+            let lacks_opening = *fence == Fence::FirstAcl && !has_opening;
+            if lacks_opening && mutant!(Y22, count(name, OPENING) == 0, false) {
                 self.unopened.insert(*id);
             } else {
                 self.unopened.remove(id);

@@ -11,6 +11,7 @@ use crate::auth::Principal;
 use crate::base::mirror::Note;
 use crate::metadata::FeatureLevel;
 use sordini_btree::BTreeSet;
+use sordini_mutant::mutant;
 
 /// The most entries that narrowing yields: wildcard ACLs times topics.
 const NARROWED_MAX: usize = 100_000;
@@ -82,7 +83,8 @@ impl Comparison {
         let mut changes = Changes::default();
         let copyable = self.without_fences(&mut changes);
         let patterns = BTreeSet::from_iter(copyable.iter().map(|acl| &acl.pattern));
-        let inside = patterns.into_iter().filter(|pattern| self.scope.contains(pattern)).collect();
+        let is_inside = |pattern: &&Pattern| mutant!(Y20, self.scope.contains(pattern), true);
+        let inside = patterns.into_iter().filter(is_inside).collect();
         self.add(&copyable, &inside, &mut changes);
         self.remove(&mut changes);
         self.note_flaws(&mut changes);
@@ -99,7 +101,7 @@ impl Comparison {
         }
         let is_copyable = |acl: &&Acl| match acl.opened_topic() {
             Some(topic) if self.scope.opened.contains(topic) => false,
-            Some(topic) if fenced.contains(&topic) => {
+            Some(topic) if mutant!(Y18, fenced.contains(&topic), false) => {
                 if !self.local.contains(*acl) {
                     changes.note(acl, OPENING);
                 }
@@ -177,7 +179,7 @@ impl Comparison {
             }
         }
         for acl in self.owned.iter().filter(|acl| !is_implied(acl)) {
-            if !self.has_cut_over || scope.copies.overlaps(&acl.pattern) {
+            if !self.has_cut_over || mutant!(Y19, scope.copies.overlaps(&acl.pattern), false) {
                 changes.removed.insert(acl.clone());
             } else if self.local.contains(acl) {
                 changes.note(acl, KEPT);
