@@ -622,4 +622,10 @@ impl Copier {
         (self.failure, self.problem) = (Some(failure), String::new());
         self.distrust();
     }
+
+    pub fn invariants(&self) {
+        let Copier { log, marks, producers, .. } = self;
+        assert!(marks.iter().is_sorted_by(|a, b| a.0 < b.0), "{log}: unordered high watermarks");
+        assert!(marks.len() <= MARKS_MAX && producers.len() <= PRODUCERS_MAX, "{log}: its limits");
+    }
 }

@@ -392,4 +392,10 @@ impl Link {
             out.append(&mut log.actions);
         }
     }
+
+    pub fn invariants(&self) {
+        let waits = matches!(self.state, State::Fetching | State::Listing(_));
+        assert_eq!(waits, !self.line.is_idle(), "{}: the request in flight", self.address);
+        self.session.invariants();
+    }
 }

@@ -19,9 +19,9 @@ impl Node {
         self.deliveries.invariants();
         if self.local.stage == Stage::Serving {
             self.replicas.invariants();
+            self.maintenance.tiering.invariants(&self.replicas);
         }
         self.controller.invariants();
-        self.maintenance.tiering.invariants();
-        self.mirrors.invariants();
+        self.mirrors.invariants(self.metadata());
     }
 }

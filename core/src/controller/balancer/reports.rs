@@ -277,6 +277,19 @@ impl Reports {
         let of = |node: &NodeId| find(&self.of(*node)?.logs.as_ref()?.0, partition.log);
         partition.replicas.iter().filter_map(of).map(|load| load.bytes).max().unwrap_or(0)
     }
+
+    pub fn invariants(&self) {
+        for (node, known) in self.nodes.iter() {
+            let complete = known.logs.as_ref().map(|(logs, bytes)| (&**logs, bytes));
+            let arriving = known.arriving.as_ref().map(|(.., logs, bytes)| (logs, bytes));
+            for (logs, bytes) in complete.into_iter().chain(arriving) {
+                assert!(logs.is_sorted_by(|a, b| a.log < b.log), "{node:?}: an unordered report");
+                assert_eq!(logs.iter().map(|log| log.bytes).sum::<u64>(), *bytes, "{node:?}");
+            }
+            let is_missing = known.is_up && known.logs.is_none();
+            assert_eq!(known.missing_since.is_some(), is_missing, "{node:?}: its report's timer");
+        }
+    }
 }
 
 fn find(logs: &[LogLoad], log: LogId) -> Option<&LogLoad> {

@@ -42,4 +42,9 @@ impl Batch {
         }
         self.sent.drain(..).filter_map(|(request, result)| Some((request, result?))).collect()
     }
+
+    pub fn invariants(&self, pending: usize) {
+        let open = self.sent.iter().filter(|(_, result)| result.is_none()).count();
+        assert_eq!((open, self.is_idle()), (pending, pending == 0), "the requests of a batch");
+    }
 }

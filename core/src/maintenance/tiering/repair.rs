@@ -2,6 +2,7 @@
 //! reads each chunk back in full before it lets them go.
 //! Only a successful read releases segments; after any other result they stay.
 
+use super::invariants::logs_of;
 use super::scrub::{Check, Finding, Object, Part};
 use super::{Tiering, Warning};
 use crate::context::Context;
@@ -239,5 +240,15 @@ impl Rechecks {
     fn read(&mut self, replicas: &mut Replicas, log: LogId, check: Check) {
         replicas.store_tasks.submit(check.request(), Purpose::Recheck(log));
         self.reading.insert(log, check);
+    }
+
+    pub fn invariants(&self, pending: &[Purpose]) {
+        let requested = logs_of(pending, |purpose| match purpose {
+            Purpose::Recheck(log) => Some(log),
+            _ => None,
+        });
+        assert!(self.reading.keys().eq(&requested), "the requests of rechecks");
+        assert!(self.reading.len() <= READS_MAX, "too many rechecks at once");
+        assert!(self.waiting.is_empty() || !self.reading.is_empty(), "rechecks wait for no read");
     }
 }

@@ -292,6 +292,13 @@ impl Sweeper {
         }
         left_over
     }
+
+    pub fn invariants(&self, pending: &[Purpose]) {
+        let is_own = |purpose: &&Purpose| {
+            matches!(purpose, Purpose::Custody(CustodyTask::Delete(_) | CustodyTask::Verify(_)))
+        };
+        self.batch.invariants(pending.iter().filter(is_own).count());
+    }
 }
 
 /// The prefix whose listing finds an object again.

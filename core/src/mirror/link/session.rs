@@ -114,4 +114,10 @@ impl Session {
         let by_id = self.names.get(&topic.topic_id).filter(|_| topic.topic.is_empty());
         by_id.unwrap_or(&topic.topic).clone()
     }
+
+    pub fn invariants(&self) {
+        for ((name, _), slot) in self.slots.iter().filter(|_| self.has_ids) {
+            assert_eq!(self.names.get(&slot.topic), Some(name), "the index of topic IDs");
+        }
+    }
 }

@@ -6,7 +6,17 @@ use crate::metadata::NodeId;
 
 impl Controller {
     pub(crate) fn invariants(&self) {
+        self.balancer.term.reports.invariants();
         let moves = &self.balancer.term.moves;
+        let is_optional = moves.queue.iter().map(|(_, step)| step.reason.goal().is_some());
+        assert!(is_optional.is_sorted(), "a cancellation or resize waits behind a goal's move");
+        for key in moves.warned.iter() {
+            let mut blocked = moves.blocked.iter();
+            assert!(
+                blocked.any(|one| (one.goal, one.obstacle, one.node) == *key),
+                "a stale warning"
+            );
+        }
         assert!(moves.round.is_none() || moves.queue.is_empty(), "moves of an outdated plan");
         for (place, step) in &moves.queue {
             let basis = moves.basis.as_ref();

@@ -120,6 +120,11 @@ impl Follower {
         self.running = Some(step);
         replicas.store_tasks.submit(request, Purpose::Follow);
     }
+
+    pub fn invariants(&self, pending: &[Purpose]) {
+        let count = pending.iter().filter(|one| matches!(one, Purpose::Follow)).count();
+        assert_eq!(count, usize::from(self.running.is_some()), "the requests of a search");
+    }
 }
 
 fn list(after: Option<String>) -> StoreRequest {

@@ -38,7 +38,7 @@ use crate::metadata::remote::{CutEntry, CutId, Owner};
 use crate::metadata::{Metadata, PartitionId};
 use crate::peers::frame::{CutBody, CutMessage};
 use crate::replicas::Replicas;
-use crate::replicas::remote::CutTask;
+use crate::replicas::remote::{CutTask, Purpose};
 use crate::seam::store::StoreResult;
 use crate::seam::{DiskResult, NodeId};
 use crate::txn::trace::Trace;
@@ -209,6 +209,13 @@ impl Cuts {
         result: DiskResult,
     ) {
         self.uploader.on_disk(replicas, cx, result);
+    }
+
+    pub(super) fn invariants(&self, replicas: &Replicas, pending: &[Purpose]) {
+        self.uploader.invariants(pending);
+        if let Some(schedule) = self.schedule(replicas) {
+            schedule.scrub.invariants(pending);
+        }
     }
 }
 

@@ -6,6 +6,7 @@
 use super::responder::epoch_before;
 use crate::chunk::ChunkBuilder;
 use crate::context::{Context, Ticket};
+use crate::maintenance::tiering::invariants::logs_of;
 use crate::maintenance::tiering::{Output, Uploads, Warning};
 use crate::metadata::FeatureLevel;
 use crate::metadata::remote::{ChunkName, Owner, Position, StaleCause};
@@ -255,6 +256,18 @@ impl Uploader {
         replicas.store_tasks.submit(put, Purpose::Cut(CutTask::Tail(request.log)));
         let response = CutMessage { body: CutBody::Uploaded { chunk, cleaned }, ..request };
         self.sending.insert(request.log, ((to, response), chunk.bytes));
+    }
+
+    pub fn invariants(&self, pending: &[Purpose]) {
+        let requested = logs_of(pending, |purpose| match purpose {
+            Purpose::Cut(CutTask::Tail(log)) => Some(log),
+            _ => None,
+        });
+        assert!(self.sending.keys().eq(&requested), "the requests of tails");
+        for (log, (_, request)) in self.queue.iter() {
+            assert_eq!((request.log, request.cut), (*log, self.cut), "a queued tail");
+            assert!(!self.sending.contains_key(log), "{log}: its tail is uploaded twice");
+        }
     }
 }
 

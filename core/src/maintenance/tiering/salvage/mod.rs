@@ -129,6 +129,11 @@ impl Salvage {
         self.urgent.take_if(|urgent| *urgent == id);
         self.due = Mono(0);
     }
+
+    pub fn invariants(&self, pending: &[Purpose]) {
+        let count = pending.iter().filter(|one| matches!(one, Purpose::Salvage)).count();
+        assert_eq!(count, usize::from(self.running.is_some()), "the requests of a salvage");
+    }
 }
 
 impl Tiering {

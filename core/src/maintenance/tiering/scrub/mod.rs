@@ -316,6 +316,16 @@ impl Scrub {
         self.running.insert(self.next_task, task);
         tasks.submit(request, Purpose::Scrub(self.epoch, self.next_task));
     }
+
+    pub fn invariants(&self, pending: &[Purpose]) {
+        for number in self.running.keys() {
+            let is_own = |one: &Purpose| matches!(one, Purpose::Scrub(_, n) if n == number);
+            assert!(pending.iter().any(is_own), "a task of the scrub has no request");
+        }
+        assert!(self.checks().count().max(self.failed.len()) <= CHECKS_MAX, "too many checks");
+        assert!(self.credit <= BURST_BYTES, "the scrub's credit exceeds its burst");
+        self.reader.invariants(self.running.values().filter(|t| matches!(t, Task::Slice)).count());
+    }
 }
 
 /// Whether the next point must wait for a check.

@@ -89,4 +89,9 @@ impl Reader {
         self.current = Some(reading).filter(|reading| !reading.spans.is_empty());
         None
     }
+
+    pub fn invariants(&self, pending: usize) {
+        assert_eq!(pending, usize::from(self.asked.is_some()), "the scrub's slices in flight");
+        assert!(self.waiting.len() <= WAITING_MAX, "too many objects wait for the scrub");
+    }
 }

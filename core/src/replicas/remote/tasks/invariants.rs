@@ -1,6 +1,6 @@
 //! Each request to the store has one timeout, and is counted in its lane.
 
-use super::StoreTasks;
+use super::{Purpose, StoreTasks};
 
 impl StoreTasks {
     pub fn invariants(&self) {
@@ -11,5 +11,12 @@ impl StoreTasks {
         }
         assert_eq!(self.due.len(), self.attempts.len(), "timeouts of store requests");
         assert_eq!([self.lanes[0].large, self.lanes[1].large], large, "large store requests");
+    }
+
+    /// The purposes of all requests without a final result.
+    pub fn pending(&self) -> Vec<Purpose> {
+        let sent = self.attempts.values().map(|attempt| &attempt.task);
+        let queued = self.lanes.iter().flat_map(|lane| &lane.queue).chain(&self.unsent);
+        sent.chain(queued).chain(self.retries.values()).map(|task| task.purpose).collect()
     }
 }
