@@ -14,6 +14,7 @@ use sordini_backup::Remedy;
 use sordini_backup::import::Target;
 use sordini_backup::restore::{Access, Plan};
 use sordini_btree::BTreeMap;
+use sordini_core::limits;
 use sordini_core::metadata::PartitionId;
 use sordini_core::metadata::remote::{CutEntry, Owner};
 use std::ops::Range;
@@ -92,12 +93,13 @@ impl Trial<'_> {
     /// A broker that has taken the store over removes what it does not need. Any other changes
     /// nothing in a store that has an owner.
     pub(super) fn check_store(&self, restored: &mut World) -> Result<(), Failure> {
-        let before = self.machine.store.borrow();
         if self.access != Access::ReadOnly {
             restored.audit_store()?;
+            self.check_second_restore(restored)?;
             let cleans = self.faults().is_some_and(|faults| faults.cleans);
             return if cleans { restored.clean_store() } else { Ok(()) };
         }
+        let before = self.machine.store.borrow();
         // A first claim that was lost before any other object leaves the store empty.
         let first = Owner::key(1);
         let is_unused = before.owner == 0
@@ -112,6 +114,40 @@ impl Trial<'_> {
         restored.pause(500 * MS)?;
         let is_same = restored.store.bucket == before.bucket;
         is_same.then_some(()).ok_or_else(|| failure("a copy has changed its source's store"))
+    }
+
+    /// Whatever a successor has done to the store, the point that it began with can be restored
+    /// again, but for the records that were lost or have expired.
+    fn check_second_restore(&self, successor: &World) -> Result<(), Failure> {
+        let (machine, point) = (&self.machine, self.announced.borrow().point);
+        let first = machine.store.borrow().clone();
+        // A tool recognises merged chunks only by blocks of the default size.
+        let (usual, limits) =
+            (limits::DEFAULT.chunk_block_bytes, self.world(|world| world.scenario.limits.clone()));
+        let is_usual = limits.chunk_block_bytes == usual
+            || limits.chunk_block_bytes.min(usual) as u64 >= limits.chunk_bytes_max;
+        let Some(cut) = point.filter(|_| is_usual).and_then(|id| Cut::read(&first, id)) else {
+            return Ok(());
+        };
+        machine.store.replace(successor.store.clone());
+        machine.false_listings.set(0);
+        machine.start_clock();
+        let target = Target { data: "/second".into(), skip_damaged: true, ..super::target() };
+        let plan = Plan::from_store(machine, Some(cut.header.taken_ms), &target, Access::ReadOnly);
+        machine.store.replace(first.clone());
+        let plan = plan.map_err(|error| failure(format!("a second restore fails: {error:#}")))?;
+        let metadata = successor.nodes[0].shard.node().metadata();
+        for (place, lost) in plan.lost().iter().filter(|_| plan.recovery_point() == point) {
+            let is_intact = |entry: &CutEntry| {
+                entry.manifest.gaps().next().is_none()
+                    && entry.objects(*place).all(|(key, _)| first.intact(&key).is_some())
+            };
+            let is_kept = metadata.manifest(*place).is_some_and(|now| now.start.0 < lost.end);
+            if is_kept && cut.index.get(place).is_some_and(is_intact) {
+                return Err(failure(format!("a second restore loses {lost:?} of {place:?}")));
+            }
+        }
+        Ok(())
     }
 
     /// Returns what the newest recovery point must have then.
