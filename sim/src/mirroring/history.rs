@@ -37,6 +37,8 @@ pub(super) struct History {
     pub transactions: Vec<Option<bool>>,
     pub read: u64,
     pub mirror_requests: u64,
+    /// The end of the target's metadata whose ACLs were checked last.
+    pub acls_checked: u64,
     /// The cluster that takes writes, as far as the operator has told the producers.
     pub home: Side,
     /// Whether a cut-over is near, so that some clients move early and nothing is deleted.

@@ -15,14 +15,15 @@ mod versions;
 pub(super) use checks::check;
 pub(super) use troubles::Troubles;
 
-use super::Pair;
 use super::calls::{Outage, Request};
 use super::history::{CONSUMED, Place, TABLE, TRIMMED};
+use super::{Pair, acls};
 use crate::chance::Chance;
 use crate::heap::{MS, Nanos};
 use crate::scenario::KafkaTraits;
 use bytes::Bytes;
 use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_core::acl::{Acl, Kind};
 use sordini_wire::api::ApiKey;
 use sordini_wire::batch::{Batch, BatchBuilder};
 use sordini_wire::codec::Codec;
@@ -66,6 +67,8 @@ struct Topic {
     partitions: Vec<Partition>,
     /// Whether an ACL denies Write, and from when on each broker knows that.
     fence: (bool, [Nanos; BROKERS as usize]),
+    /// Whether the fence has the ACL that allows everything else.
+    is_opened: bool,
 }
 
 /// See the module.
@@ -74,6 +77,8 @@ pub(super) struct Kafka {
     /// A restart ends all connections.
     pub life: u64,
     pub first_offset: i64,
+    /// The drawn ACLs.
+    pub acls: Vec<Acl>,
     traits: KafkaTraits,
     watch: checks::Watch,
     down_until: Nanos,
@@ -113,11 +118,12 @@ impl Topic {
 }
 
 impl Kafka {
-    pub fn new(chance: Chance, first_offset: i64, traits: KafkaTraits) -> Kafka {
+    pub fn new(mut chance: Chance, first_offset: i64, traits: KafkaTraits) -> Kafka {
         let (topics, offsets, transaction) = Default::default();
         Kafka {
             life: 0,
             first_offset,
+            acls: if traits.has_acls { acls::draw(&mut chance) } else { Vec::new() },
             traits,
             watch: Default::default(),
             down_until: 0,
@@ -146,6 +152,14 @@ impl Kafka {
     /// Whether a topic has had its fence for so long that a mirror must have seen it.
     pub fn is_fenced(&self, now: Nanos) -> bool {
         self.topics.values().any(|topic| topic.fence.0 && topic.fence.1[0] + 3000 * MS < now)
+    }
+
+    /// Whether everyone could read a topic, but for its fence.
+    pub fn locks_out(&self, name: &str) -> bool {
+        let has_acl = acls::of_topic(name).is_some()
+            || self.acls.iter().any(|acl| acl.pattern.covers(Kind::Topic, name));
+        let is_closed = self.topics.get(name).is_some_and(|one| one.fence.0 && !one.is_opened);
+        self.traits.allows_everyone && !has_acl && is_closed
     }
 
     /// The brokers that have a controller. The first coordinates everything.

@@ -7,7 +7,7 @@
 //!
 //! | file | what |
 //! |---|---|
-//! | `acls` | Kafka's ACLs, without which no copy may exist |
+//! | `acls` | Kafka's ACLs, and which of them a mirror may copy |
 //! | `calls` | connections to either cluster, the link's outages, and the adapter of the mirrors |
 //! | `kafka` | a Kafka with lagging high watermarks and ACLs, lone markers and lost tails |
 //! | `tasks` | polls the operator and the clients of a migration |
@@ -347,7 +347,7 @@ impl Pair {
         warnings.iter().for_each(|what| self.history.on_warning(what));
         self.on_guests(side, guests);
         if self.old.is_none() {
-            acls::check(&self.new)?;
+            acls::check(self)?;
             kafka::check(self)?;
         }
         Ok(())

@@ -7,6 +7,7 @@ pub(super) mod admin;
 mod claims;
 mod groups;
 mod results;
+mod rights;
 
 use super::calls::{CREDENTIALS, Outage};
 use super::client::Client;
@@ -148,10 +149,10 @@ impl Operator<'_> {
         self.try_run(command).await.map_err(|why| failure(format!("{refused}: {why}")))
     }
 
-    /// The ordinary workloads expect to be the only ones that change ACLs and quotas.
+    /// The ordinary workloads expect that nobody else changes the ACLs and quotas of their users.
     fn without(&self) -> &'static str {
         let has_loads = self.client.pair().has(|scenario| !scenario.loads.is_empty());
-        if has_loads { "--without=acls,quotas" } else { "" }
+        if has_loads && !self.story.is_kafka { "--without=acls,quotas" } else { "" }
     }
 
     /// The mirror keeps trying a source that the command has given up on.
@@ -372,6 +373,7 @@ impl Operator<'_> {
     /// Cuts over, as often as it takes. Returns with the final offsets.
     async fn stop(&mut self) -> Result<(), Failure> {
         self.client.pair().history.is_moving = true;
+        let controllers = self.controllers();
         let mut is_hasty = self.client.below(3) == 0;
         loop {
             let (status, mut bystander) = (self.look("a cut-over").await?, None);
@@ -399,6 +401,7 @@ impl Operator<'_> {
                 }
             }
             if self.run_stop(bystander).await? {
+                self.check_readers(controllers).await?;
                 return self.await_positions().await;
             }
         }
@@ -409,8 +412,9 @@ impl Operator<'_> {
     async fn run_stop(&mut self, bystander: Option<u32>) -> Result<bool, Failure> {
         let (terminal, side, missing) = (self.client.another(), self.side, self.missing_topics());
         let has_succeeded: Cell<Option<bool>> = Cell::new(None);
+        let open = if self.story.kafka.allows_everyone { "--source-allows-everyone" } else { "" };
         let command = async {
-            let line = format!("mirror stop {NAME} --yes --timeout 6");
+            let line = format!("mirror stop {NAME} {open} --yes --timeout 6");
             let exit = terminal.run(side, &line).await?;
             has_succeeded.set(Some(exit.code != 1));
             let hidden = terminal.with(|p| p.troubles.offline_group.or(p.troubles.denied_group));

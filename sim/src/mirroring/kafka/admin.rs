@@ -3,7 +3,7 @@
 use super::checks::INHERITED;
 use super::{BROKERS, Kafka, Partition, Topic};
 use crate::heap::MS;
-use crate::mirroring::Side;
+use crate::mirroring::{Side, acls};
 use crate::scenario::Mirroring;
 use bytes::Bytes;
 use sordini_btree::BTreeSet;
@@ -16,10 +16,6 @@ use sordini_wire::message::{describe_user_scram_credentials as scram, find_coord
 use sordini_wire::message::{list_groups, metadata, offset_commit, offset_fetch};
 use sordini_wire::primitive::{Str, Uuid};
 
-/// The codes of an ACL that denies Write on a topic.
-const TOPIC: i8 = 2;
-const WRITE: i8 = 4;
-const DENY: i8 = 2;
 const STATIC_BROKER_CONFIG: i8 = 4;
 /// The bits of all operations on the cluster.
 const ALL_RIGHTS: i32 = i32::MAX;
@@ -131,7 +127,8 @@ impl Kafka {
             let id = Uuid(u128::from(self.chance.bits() | 1 << 63).to_le_bytes());
             let configs =
                 asked.configs.into_iter().map(|config| (config.name, config.value)).collect();
-            let topic = Topic { id, configs, partitions: Vec::new(), fence: Default::default() };
+            let (partitions, fence, is_opened) = Default::default();
+            let topic = Topic { id, configs, partitions, fence, is_opened };
             if self.topics.entry(asked.name.clone()).or_insert(topic).partitions.is_empty() {
                 self.resize(&asked.name, asked.num_partitions);
             }
@@ -261,25 +258,12 @@ impl Kafka {
         broker: u32,
         _: describe_acls::DescribeAclsRequest,
     ) -> describe_acls::DescribeAclsResponse {
-        use describe_acls::*;
-        let (principal, host) = (Str::of("User:*"), Str::of("*"));
-        let acl = AclDescription {
-            principal,
-            host,
-            operation: WRITE,
-            permission_type: DENY,
-            ..Default::default()
-        };
         let fenced = self.topics.iter().filter(|(_, topic)| topic.is_fenced_at(broker, self.now));
-        let resource = |name: &Str| DescribeAclsResource {
-            resource_type: TOPIC,
-            resource_name: name.clone(),
-            acls: vec![acl.clone()],
-            ..Default::default()
-        };
-        let lasting = self.topics.keys().filter_map(crate::mirroring::acls::of_topic);
-        DescribeAclsResponse {
-            resources: fenced.map(|(name, _)| resource(name)).chain(lasting).collect(),
+        let fences = fenced.flat_map(|(name, topic)| acls::fence(name, topic.is_opened));
+        let lasting = self.topics.keys().filter_map(|name| acls::of_topic(name));
+        let all = fences.chain(lasting).chain(self.acls.iter().cloned());
+        describe_acls::DescribeAclsResponse {
+            resources: all.map(acls::describe).collect(),
             ..Default::default()
         }
     }
@@ -288,6 +272,7 @@ impl Kafka {
         let known_at = [0, *self.chance.pick(&[0, 10, 300])].map(|ms| self.now + ms * MS);
         if let Some(topic) = self.topics.get_mut(name).filter(|topic| topic.fence.0 != is_fenced) {
             topic.fence = (is_fenced, known_at);
+            topic.is_opened &= is_fenced;
         }
     }
 
@@ -296,12 +281,14 @@ impl Kafka {
         request: create_acls::CreateAclsRequest,
     ) -> create_acls::CreateAclsResponse {
         for acl in &request.creations {
-            assert_eq!(
-                (acl.operation, acl.permission_type),
-                (WRITE, DENY),
-                "only a fence is needed"
-            );
-            self.set_fence(&acl.resource_name, true);
+            let parsed = sordini_core::api::create_acls::acl(acl).ok();
+            let fence = acls::fence(&acl.resource_name, self.traits.allows_everyone);
+            assert!(parsed.is_some_and(|acl| fence.contains(&acl)), "only a fence is needed");
+            if acl.permission_type == acls::DENY {
+                self.set_fence(&acl.resource_name, true);
+            } else if let Some(topic) = self.topics.get_mut(&*acl.resource_name) {
+                topic.is_opened = true;
+            }
         }
         create_acls::CreateAclsResponse {
             results: vec![Default::default(); request.creations.len()],

@@ -40,6 +40,7 @@ impl Operator<'_> {
                 self.return_to_kafka().await
             }
             Ending::Force if !is_kafka && can_copy => self.return_after_disaster().await,
+            Ending::None if self.story.kafka.has_acls => self.change_rights().await,
             _ => Ok(()),
         }
     }
@@ -89,9 +90,13 @@ impl Operator<'_> {
     /// The old cluster's topics have diverged. The command deletes them, and must lose nothing.
     async fn return_after_disaster(&mut self) -> Result<(), Failure> {
         let unique = audit::only_in_old_cluster(&mut self.client).await;
+        let is_protected = self.protect_old_topics().await?;
         self.run_reverse("").await?;
         self.side = Side::Old;
         audit::find_saved(&mut self.client, &unique).await?;
+        if is_protected {
+            self.check_saved_rights().await?;
+        }
         let is_copied = |status: &MirrorStatus| {
             let topics = status.topics.iter().filter(|topic| topic.lag_ms == Some(0));
             topics.filter(|topic| topic.failures.is_empty() && !topic.is_first_copy).count() == 5

@@ -20,6 +20,10 @@ pub(crate) struct KafkaTraits {
     pub outruns_first_copy: bool,
     /// Whether it rejects the mirror's password for a while.
     pub rejects_logins: bool,
+    /// Whether it has random ACLs, which change under a standby.
+    pub has_acls: bool,
+    /// `allow.everyone.if.no.acl.found`.
+    pub allows_everyone: bool,
 }
 
 impl KafkaTraits {
@@ -30,6 +34,8 @@ impl KafkaTraits {
             has_old_messages: table.flag("has_old_messages")?.unwrap_or(false),
             outruns_first_copy: table.flag("outruns_first_copy")?.unwrap_or(false),
             rejects_logins: table.flag("rejects_logins")?.unwrap_or(false),
+            has_acls: table.flag("has_acls")?.unwrap_or(false),
+            allows_everyone: table.flag("allows_everyone")?.unwrap_or(false),
         })
     }
 
@@ -51,4 +57,5 @@ pub(super) fn draw(chance: &mut Chance, draft: &mut Draft) {
     set!(draft.mirror, versions = release, inherits_configs = chance.odds(1, 2));
     set!(draft.mirror, has_old_messages = chance.odds(1, 3));
     set!(draft.mirror, outruns_first_copy = chance.odds(1, 5), rejects_logins = chance.odds(1, 8));
+    set!(draft.mirror, has_acls = chance.odds(2, 3), allows_everyone = chance.odds(1, 2));
 }
