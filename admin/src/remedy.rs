@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 use sordini_core::base::balance::{Blocked, Obstacle};
+use sordini_core::metadata::is_internal;
 
 /// The kinds of [`Remedy`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -30,6 +31,8 @@ pub enum Action {
     Trim,
     /// Hold an unclean election.
     Recover,
+    /// Stop the cluster, and restore it without its corrupt records.
+    Restore,
 }
 
 /// An action, and the command for it.
@@ -46,10 +49,12 @@ impl Action {
     /// What helps a blocked goal of the balancer. None if it only has to wait.
     pub fn unblocking(blocked: &Blocked) -> Option<Action> {
         use Obstacle::*;
+        let (topic, _) = blocked.partition.rsplit_once('-').unwrap_or_default();
         match blocked.obstacle {
             NoSpace => Some(Action::AddSpace),
             NoNode | NoLeader => Some(Action::StartNode),
             SharedCause | RackDown | Stalled | Lagging => Some(Action::RepairNode),
+            Corrupt if is_internal(topic) => Some(Action::Restore),
             Corrupt => Some(Action::Trim),
             _ => blocked.needs_operator().then_some(Action::Configure),
         }

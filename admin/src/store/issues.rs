@@ -5,6 +5,7 @@ use crate::output::count;
 use crate::remedy::{Action, Remedy};
 use serde::Serialize;
 use sordini_core::base::store_status::{Finding, FindingKind, StoreState, StoreStatus};
+use sordini_core::metadata::is_internal;
 use sordini_core::metadata::remote::CUT_PREFIX;
 use std::collections::BTreeMap;
 
@@ -186,7 +187,11 @@ fn corruption(survey: &StoreSurvey, issues: &mut Issues) {
             None => ("corrupt_records", format!("{what} on node {node}, which await repair")),
         };
         let trim = format!("topic trim {} --partition {} --before {}", place.0, place.1, mark.to);
-        let remedy = lost.map(|_| Action::Trim.by(trim));
+        // The broker refuses to trim its own topics.
+        let remedy = match is_internal(&place.0) {
+            true => lost.map(|_| Action::Restore.into()),
+            false => lost.map(|_| Action::Trim.by(trim)),
+        };
         issues.add(lost.is_some(), Issue { remedy, ..Issue::of_finding(kind, mark, &what) });
     }
 }
@@ -269,5 +274,16 @@ mod tests {
         assert_eq!(kinds(&survey), ["", "corrupt_records"]);
         survey.statuses[1].findings[0].from = 9;
         assert_eq!(kinds(&survey), ["unrepairable", ""]);
+    }
+
+    #[test]
+    fn an_internal_topic_is_restored_and_not_trimmed() {
+        for (topic, action) in [("t", Action::Trim), ("__consumer_offsets", Action::Restore)] {
+            let mut survey = cluster([Disabled; 3]);
+            survey.replicas.insert((topic.into(), 0), vec![1]);
+            survey.statuses[0].findings = vec![finding(FindingKind::CorruptRecords, 0, 10)];
+            survey.statuses[0].findings[0].topic = topic.into();
+            assert_eq!(judge(&survey).problems.remove(0).remedy.unwrap().action, action);
+        }
     }
 }
