@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 
 /// In so many runs, every check must have judged something.
 pub(super) const CAMPAIGN_RUNS: u64 = 500;
+/// Higher bits of a seed force a feature, and so leave out what conflicts with it.
+const FIRST_FORCED: u64 = 1 << 58;
 
 /// Runs the command.
 pub fn run(args: &SwarmArgs) -> Result<Verdict> {
@@ -42,10 +44,8 @@ pub fn hunt(args: &SwarmArgs) -> Result<(bool, Summary)> {
         bail!("no seed was run: pass a longer --time, or more --seeds");
     }
     let idle = sordini_sim::check::idle(&report.looks, seeds.from >= FIRST_CLUSTER);
-    // Runs with a mirror have their own checks, and some seeds draw nothing else.
-    let is_ordinary = |seed| draw(seed).mirror.is_none();
-    if report.runs >= CAMPAIGN_RUNS && !idle.is_empty() && (seeds.from..).take(16).any(is_ordinary)
-    {
+    let is_whole_draw = seeds.from % FIRST_CLUSTER < FIRST_FORCED;
+    if report.runs >= CAMPAIGN_RUNS && !idle.is_empty() && is_whole_draw {
         failed = true;
         let (checks, runs) = (idle.join(", "), report.runs);
         super::failed(format_args!("harness: {checks} checked nothing in {runs} runs"))?;

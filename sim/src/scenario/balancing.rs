@@ -1,10 +1,11 @@
-//! Machines and balancing: the keys `racks` and `disk_bytes` of a scenario, and the swarm's runs
-//! with up to nine nodes and short `balance.*` timers.
+//! The keys `racks` and `disk_bytes` of a scenario, and the swarm's runs under steady load.
 //!
-//! Such a run costs more than an ordinary one, so they are few, and each follows a story.
+//! Such a run has up to nine nodes and few clients, so that each move of the balancer can be
+//! judged. All else is drawn independently: here, in [`placement`], and as a mirror.
 
 use super::draft::{Draft, Keys, keys, own, set};
-use super::{BadInput, Params};
+use super::shape::Shape;
+use super::{BadInput, Params, placement};
 use crate::chance::{Chance, Entity, Purpose};
 use toml::Table;
 
@@ -37,163 +38,70 @@ impl Machines {
     }
 }
 
-/// A story: what it adds to the scenario, given its chance.
-type Story = fn(&mut Plot<'_>);
+/// Longer than any run.
+const FOR_GOOD: &str = "300s";
 
-const STORIES: &[Story] =
-    &[losses, small_disks, lone_rack, rack_outage, hot_spots, bad_nodes, operator];
+/// Each with the number of runs in 16 that have it.
+const DIMENSIONS: [(u64, placement::Dimension); 12] = [
+    (11, placement::racks),
+    (1, resizing),
+    (6, admin),
+    (8, |chance, draft, _| outage(chance, draft, 2)),
+    (2, |chance, draft, shape| outage(chance, draft, shape.span_s)),
+    (3, sickness),
+    (12, restarts),
+    (4, clients),
+    (1, tiering),
+    (1, placement::disks),
+    (1, slow_copies),
+    (1, misleading),
+];
 
-/// A story that is being drawn.
-struct Plot<'a> {
-    chance: &'a mut Chance,
-    nodes: u64,
-    founders: u64,
-    partitions: u64,
-    span_ms: u64,
-    mode: &'static str,
-    timeout_ms: u64,
-    window_ms: u64,
-    draft: Draft,
-}
+/// Sizes and speeds vary with these, so that no move can be predicted.
+const UNSTEADY: &[&str] =
+    &["crash_loop", "disk_full", "disk_stuck", "moves", "sync_hangs", "tiering"];
 
-/// The scenario of a seed that gets such a run.
+/// The scenario of a seed that gets steady load.
 pub(super) fn draw(seed: u64) -> Option<Draft> {
     let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX - 1), Purpose::Scenario);
     if !chance.odds(1, ONE_IN) || seed & super::tiering::ALWAYS_TIERED != 0 {
         return None;
     }
-    let story = *chance.pick(STORIES);
-    let mut plot = Plot {
-        chance,
-        nodes: 0,
-        founders: 0,
-        partitions: 6,
-        span_ms: 3000,
-        mode: "repair",
-        timeout_ms: 1000,
-        window_ms: 3000,
-        draft: Draft::default(),
-    };
-    story(&mut plot);
-    plot.bystanders();
-    plot.dimensions();
-    Some(plot.finish())
+    let nodes = *chance.pick(&[3, 4, 4, 4, 4, 5, 5, 5, 5, 5, 6, 6, 6, 6, 7, 9, 9]);
+    let shape = &Shape::small(nodes, *chance.pick(&[4, 7]));
+    let mut draft = settings(chance, shape);
+    traffic(chance, &mut draft, shape);
+    for (of_sixteen, add) in DIMENSIONS {
+        if chance.odds(of_sixteen, 16) {
+            add(chance, &mut draft, shape);
+        }
+    }
+    // Nor can they be while both the load and the nodes that can take it change.
+    let shifts = draft.values("hot").count() > 0 || draft.has(&["operator"]);
+    let has_unfit_node = draft.has(&["disk_slow", "eio", "flapping", "node_lost", "rack_down"]);
+    if draft.has(UNSTEADY) || shifts && has_unfit_node {
+        set!(draft.head, steady = false);
+    }
+    // Every other fault may find nothing to harm.
+    draft.fault("net_delay", 1, (0, 1), "20ms..100ms", keys!(where = "node 0"));
+    Some(draft)
 }
 
-/// Longer than any run.
-const FOR_GOOD_MS: u64 = 300_000;
-
-impl Plot<'_> {
-    fn cluster(&mut self, nodes: &[u64], racks: &[u64]) {
-        self.nodes = *self.chance.pick(nodes);
-        self.founders = self.nodes;
-        if let racks @ 1.. = *self.chance.pick(racks) {
-            set!(self.draft.head, racks = racks);
-        }
-    }
-
-    fn load(&mut self, kind: &str, rate: &str, own: Table) {
-        self.draft.load(kind, own.and(keys!(rate = rate, timeout = "500ms", backoff = "50ms")));
-    }
-
-    /// Enough writes for syncs to be measured.
-    fn trickle(&mut self, fill: u64) {
-        self.load("skewed", "20/s", keys!(traffic = 600, round = "400ms", fill = fill));
-    }
-
-    fn admin(&mut self, rate: &str, does: &[&str]) {
-        let does = *self.chance.pick(does);
-        self.load("balance_admin", rate, keys!(does = does));
-    }
-
-    fn fault(&mut self, kind: &str, target: &str, (at_ms, lasts_ms): (u64, u64), own: Table) {
-        let (when, mend) = (format!("{at_ms}ms..{}ms", at_ms + 100), format!("{lasts_ms}ms"));
-        let common = keys!(kind = kind, where = target, when = when, mend = mend);
-        self.draft.faults.push(common.and(own));
-        self.span_ms = self.span_ms.max(at_ms + 200);
-    }
-
-    fn any_node(&mut self) -> String {
-        format!("node {}", self.chance.below(self.nodes))
-    }
-
-    fn rolling_restart(&mut self, from_ms: u64) {
-        for node in 0..self.founders {
-            self.fault(
-                "process_stop",
-                &format!("node {node}"),
-                (from_ms + 900 * node, 500),
-                Table::new(),
-            );
-        }
-    }
-
-    /// Another workload and another fault, beside the story's.
-    fn bystanders(&mut self) {
-        if self.mode != "full" && self.chance.odds(1, 3) {
-            let kind = *self.chance.pick(&["consume", "produce", "transactions", "groups"]);
-            self.load(kind, "3/s", Table::new());
-        }
-        let kinds = ["net_delay", "net_delay", "process_crash", "power_loss", "pause", "depose"];
-        let (kind, node) = (*self.chance.pick(&kinds), self.any_node());
-        let time = (self.chance.below(self.span_ms - 200), 20 + self.chance.below(700));
-        let is_alone = self.draft.faults.is_empty();
-        if self.chance.odds(1, 2) || is_alone {
-            self.fault(kind, &node, time, Table::new());
-        }
-        // That node may never join, or lead nothing.
-        if is_alone && kind != "net_delay" {
-            self.fault("net_delay", "node 0", time, Table::new());
-        }
-        if self.chance.odds(1, 16) {
-            self.mode = "advise";
-        }
-    }
-
-    /// What any story may meet. The moves are then not predicted, since sizes and speeds vary.
-    fn dimensions(&mut self) {
-        if self.mode != "repair" || !self.chance.odds(1, 3) {
-            return;
-        }
-        set!(self.draft.head, steady = false);
-        if self.chance.odds(1, 2) {
-            let local = *self.chance.pick(&["all", "all", "bytes"]);
-            self.draft.load("tiering", keys!(local = local, segment = 20_000));
-        }
-        if self.chance.odds(1, 2) {
-            set!(self.draft.broker, "reassignment.max.concurrent.copies" = 1);
-        }
-        if self.chance.odds(1, 2) {
-            let (node, own) = (self.any_node(), own(self.chance, "disk_stuck"));
-            self.fault("disk_stuck", &node, (self.span_ms - 200, FOR_GOOD_MS), own);
-        }
-    }
-
-    fn finish(self) -> Draft {
-        let Plot { nodes, founders, partitions, span_ms, mode, timeout_ms, window_ms, .. } = self;
-        let mut draft = self.draft;
-        set!(draft.head, span = format!("{span_ms}ms"), cluster = true);
-        set!(draft.head, nodes = nodes, founders = founders, replicas = 3);
-        draft.topics.push(keys!(name = "t", partitions = partitions));
-        set!(
-            draft.storage,
-            size = "tiny",
-            cache_bytes_max = 65536,
-            write_bytes_min = 8192,
-            write_linger_ms = 300,
-            piece_bytes_max = 32768,
-            sync_bytes_max = 65536,
-            backlog_bytes_max = 262144
-        );
-        set!(draft.disk, reclaims = true);
-        set!(draft.limits, preferred_wait_ms = 300);
-        set!(
-            draft.broker,
-            "balance.mode" = mode,
+fn settings(chance: &mut Chance, shape: &Shape) -> Draft {
+    let span = format!("{}s", shape.span_s);
+    Draft {
+        head: keys!(span = span, cluster = true, nodes = shape.nodes, replicas = shape.replicas),
+        storage: keys!(size = "tiny", cache_bytes_max = 65536, backlog_bytes_max = 262144)
+            .and(keys!(write_bytes_min = 8192, write_linger_ms = 300, retry_ms = 100))
+            .and(keys!(piece_bytes_max = 32768, sync_bytes_max = 65536)),
+        disk: keys!(reclaims = true),
+        limits: keys!(preferred_wait_ms = 300),
+        broker: keys!(
+            "balance.mode" = if chance.odds(1, 16) { "advise" } else { "repair" },
             "balance.interval.ms" = 100,
-            "balance.node.timeout.ms" = timeout_ms,
+            "balance.node.timeout.ms" = chance.pick(&[1000, shape.span_s / 2 * 1000]),
             "balance.cooldown.ms" = 2000,
-            "balance.window.ms" = window_ms,
+            "balance.window.ms" = chance.pick(&[3000, 5000]),
             "balance.slow.sync.ms" = 5,
             "broker.session.timeout.ms" = 500,
             "replica.lag.time.max.ms" = 1000,
@@ -201,140 +109,141 @@ impl Plot<'_> {
             "group.min.session.timeout.ms" = 1,
             "offsets.topic.num.partitions" = 1,
             "transaction.state.log.num.partitions" = 1
-        );
-        draft
+        ),
+        ..Draft::default()
     }
 }
 
-/// A voter is lost, the controller changes while its time runs, and another node may follow.
-fn losses(plot: &mut Plot<'_>) {
-    plot.cluster(&[4, 4, 5, 5, 6], &[0, 0, 3]);
-    plot.timeout_ms = 3000;
-    plot.trickle(30_000);
-    let first = *plot.chance.pick(&["controller", "node 1", "node 2"]);
-    plot.fault("node_lost", first, (1000, FOR_GOOD_MS), Table::new());
-    let kind = *plot.chance.pick(&["process_stop", "process_stop", "process_crash"]);
-    plot.fault(kind, "controller", (6000, 200), Table::new());
-    if plot.chance.odds(1, 3) {
-        let second = *plot.chance.pick(&["controller", "leader"]);
-        plot.fault("node_lost", second, (9000, FOR_GOOD_MS), Table::new());
-        plot.span_ms = 10_000;
-    }
-    if plot.chance.odds(1, 4) {
-        plot.admin("1/s", &["explain", "explain reassign", "pause resume resume", "pin demote"]);
-    }
+fn load(draft: &mut Draft, kind: &str, rate: &str, own: Table) {
+    draft.load(kind, own.and(keys!(rate = rate, timeout = "500ms", backoff = "50ms")));
 }
 
-/// Disks with room for about one more replica, of which one is too full or is lost.
-fn small_disks(plot: &mut Plot<'_>) {
-    plot.cluster(&[5, 5, 6], &[0, 0, 3]);
-    plot.partitions = plot.nodes;
-    let sizes = [600_000, 600_000, 600_000, 600_000, 670_000, 670_000, 670_000, 900_000];
-    let sizes: Vec<u64> = (0..plot.nodes).map(|_| *plot.chance.pick(&sizes)).collect();
-    set!(plot.draft.head, disk_bytes = sizes);
-    let rate = plot.chance.pick(&[30_000, 200_000]);
-    set!(plot.draft.broker, "balance.throttled.rate" = rate);
-    plot.load("skewed", "100/s", keys!(traffic = 0, fill = 100_000 * plot.partitions));
-    if plot.chance.odds(1, 3) {
-        // The smallest disks are now above the limit.
-        set!(plot.draft.broker, "balance.disk.max.percent" = 72);
-    }
-    let node = plot.any_node();
-    let lasts = *plot.chance.pick(&[FOR_GOOD_MS, FOR_GOOD_MS, FOR_GOOD_MS, 5000]);
-    let kind = if lasts == FOR_GOOD_MS { "node_lost" } else { "power_loss" };
-    plot.fault(kind, &node, (2500, lasts), Table::new());
-    if plot.chance.odds(1, 4) {
-        plot.mode = "full";
-        set!(plot.draft.broker, "balance.min.bytes" = 10000);
-    }
+/// Whether the disks have room for only about one more replica.
+pub(super) fn has_small_disks(draft: &Draft) -> bool {
+    draft.values("traffic").any(|bytes| bytes.as_integer() == Some(0))
 }
 
-/// The only node of a rack is replaced, and returns.
-fn lone_rack(plot: &mut Plot<'_>) {
-    plot.cluster(&[4, 4, 5], &[3]);
-    plot.trickle(30_000);
-    let last = format!("node {}", plot.nodes - 1);
-    let kind = *plot.chance.pick(&["rack_down", "rack_down", "node_lost"]);
-    plot.fault(kind, &last, (2500, 5500), Table::new());
-    if plot.chance.odds(1, 2) {
-        plot.admin("3/s", &["explain", "reassign explain", "reassign racks demote"]);
-    }
-}
-
-/// An operator reassigns against the racks, and the pins outlast every other wait.
-fn operator(plot: &mut Plot<'_>) {
-    plot.cluster(&[4, 4, 5], &[3]);
-    (plot.window_ms, plot.span_ms) = (5000, 2000);
-    plot.trickle(30_000);
-    let does = ["reassign", "reassign explain", "reassign reassign racks demote pin pause resume"];
-    plot.admin("5/s", &does);
-}
-
-/// One of three racks fails, for a while or for good.
-fn rack_outage(plot: &mut Plot<'_>) {
-    plot.cluster(&[6, 6, 7, 9], &[3]);
-    plot.partitions = 3;
-    plot.trickle(10_000);
-    let (kind, lasts) = *plot.chance.pick(&[
-        ("rack_down", FOR_GOOD_MS),
-        ("rack_down", 5500),
-        ("node_lost", 6000),
-        ("node_lost", FOR_GOOD_MS),
-    ]);
-    let own = if kind == "node_lost" { keys!(rack = true) } else { Table::new() };
-    let target = *plot.chance.pick(&["controller", "node 0", "any"]);
-    plot.fault(kind, target, (2000, lasts), own);
-    // Long enough to see that the brake holds.
-    plot.span_ms = 7000;
-}
-
-/// Hot partitions shift and cycle, while the nodes restart in turn or one joins.
-fn hot_spots(plot: &mut Plot<'_>) {
-    plot.cluster(&[3, 4, 4, 5], &[0, 0, 3]);
-    (plot.mode, plot.partitions, plot.span_ms) = ("full", 2 * plot.nodes, 4500);
-    set!(plot.draft.broker, "balance.min.rate" = 1000);
-    let (hot, heat) = (plot.chance.pick(&[1, 2, 2, 3]), plot.chance.pick(&[3, 5, 12]));
-    let mut own = keys!(traffic = 16000, hot = hot, heat = heat, stride = plot.nodes);
-    if plot.chance.odds(1, 2) {
-        let (shift, cycle) = (plot.chance.pick(&[700, 2000]), plot.chance.pick(&[2, 16]));
-        set!(own, shift = format!("{shift}ms"), cycle = cycle);
-    }
-    plot.load("skewed", "100/s", own);
-    match plot.chance.below(4) {
-        0 if plot.nodes > 3 => {
-            plot.founders -= 1;
-            plot.load("operator", "2/s", keys!(does = "join"));
+/// Hot partitions, records that nearly fill the disks, or just enough for syncs to be measured.
+fn traffic(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+    let (partitions, rate, own) = match chance.below(if shape.nodes > 6 { 1 } else { 7 }) {
+        0..3 => (6, "40/s", keys!(traffic = 1000, round = "150ms", fill = 30_000)),
+        3 | 4 => {
+            let sizes = [600_000, 600_000, 600_000, 600_000, 670_000, 670_000, 670_000, 900_000];
+            let sizes: Vec<u64> = (0..shape.nodes).map(|_| *chance.pick(&sizes)).collect();
+            set!(draft.head, disk_bytes = sizes);
+            set!(draft.broker, "balance.throttled.rate" = chance.pick(&[30_000, 200_000]));
+            set!(draft.broker, "balance.disk.max.percent" = chance.pick(&[72, 80, 80]));
+            if chance.odds(1, 4) {
+                set!(draft.broker, "balance.mode" = "full", "balance.min.bytes" = 10000);
+            }
+            (shape.nodes, "100/s", keys!(traffic = 0, fill = 100_000 * shape.nodes))
         }
-        0 | 1 => plot.admin("2/s", &["explain", "explain reassign", "pause resume demote"]),
-        _ => plot.rolling_restart(1500),
+        _ => {
+            set!(draft.broker, "balance.mode" = "full", "balance.min.rate" = 1000);
+            let (hot, heat) = (chance.pick(&[1, 2, 2, 3]), chance.pick(&[3, 5, 12]));
+            let own = keys!(traffic = 16000, hot = hot, heat = heat, stride = shape.nodes)
+                .maybe("shift", *chance.pick(&[None, None, Some("700ms"), Some("2s")]));
+            (2 * shape.nodes, "100/s", own.and(keys!(cycle = chance.pick(&[2, 16]))))
+        }
+    };
+    draft.topics.push(keys!(name = "t", partitions = partitions));
+    load(draft, "skewed", rate, own);
+}
+
+/// A node joins or leaves.
+fn resizing(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+    if shape.nodes > 3 && !has_small_disks(draft) {
+        let joins = chance.odds(1, 2);
+        set!(draft.head, founders = shape.nodes - u64::from(joins), steady = joins);
+        load(draft, "operator", "2/s", keys!(does = if joins { "join" } else { "decommission" }));
     }
+}
+
+fn admin(chance: &mut Chance, draft: &mut Draft, _: &Shape) {
+    // Its reassignments ignore the free space.
+    let mut does = vec![if has_small_disks(draft) { "explain" } else { "reassign explain" }];
+    let others = ["advise", "demote", "pause resume", "pin", "racks"];
+    does.extend(others.into_iter().filter(|_| chance.odds(1, 4)));
+    if !draft.has(&["operator"]) {
+        load(draft, "balance_admin", "3/s", keys!(does = does.join(" ")));
+    }
+}
+
+/// A node or its rack goes down in the second before `to_s`, with or without its disk.
+fn outage(chance: &mut Chance, draft: &mut Draft, to_s: u64) {
+    let to_s = to_s.max(if has_small_disks(draft) || chance.odds(1, 3) { 3 } else { 2 });
+    let (kind, own) = match chance.below(5) {
+        // It starts and stops machines itself.
+        _ if draft.has(&["operator"]) => return,
+        0 | 1 => ("rack_down", Table::new()),
+        n => ("node_lost", keys!(rack = n == 2)),
+    };
+    let own = own.and(keys!(where = chance.pick(&["any", "any", "controller"])));
+    let mend = *chance.pick(&[FOR_GOOD, FOR_GOOD, "5500ms"]);
+    draft.fault(kind, 1, (to_s * 1000 - 1000, to_s), mend, own);
 }
 
 /// Nodes that are alive and bad: one, too many to blame, or all of them.
-fn bad_nodes(plot: &mut Plot<'_>) {
-    plot.cluster(&[3, 4, 5, 5], &[0, 0, 3]);
-    plot.timeout_ms = *plot.chance.pick(&[1500, 1500, 6000]);
-    plot.load("skewed", "40/s", keys!(traffic = 1000, round = "150ms"));
-    let time = (1000, *plot.chance.pick(&[FOR_GOOD_MS, FOR_GOOD_MS, 2500]));
-    let target = *plot.chance.pick(&["leader", "controller"]);
-    let slow = keys!(factor = 250);
-    match plot.chance.below(7) {
-        0 | 1 => plot.fault("disk_slow", target, time, slow),
-        2 => plot.fault("flapping", target, time, Table::new()),
-        3 => {
-            plot.fault("flapping", target, time, keys!(pauses = "250ms..400ms", runs = "5ms..50ms"))
+fn sickness(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+    let (mut mend, slow) = (*chance.pick(&[FOR_GOOD, FOR_GOOD, "2500ms"]), keys!(factor = 250));
+    let (kind, count, own) = match chance.below(7) {
+        0..3 => ("disk_slow", 1, slow),
+        3 => ("disk_slow", *chance.pick(&[shape.nodes / 3 + 1, shape.nodes]), slow),
+        4 => ("flapping", 1, Table::new()),
+        5 => ("flapping", 1, keys!(pauses = "250ms..400ms", runs = "5ms..50ms")),
+        _ => {
+            set!(draft.broker, "log.scrub.interval.ms" = 100, "log.roll.ms" = 500);
+            mend = "2500ms";
+            ("eio", 1, keys!(verb = "read", role = "segment", lasting = true))
         }
-        4 => {
-            set!(plot.draft.broker, "log.scrub.interval.ms" = 100, "log.roll.ms" = 500);
-            let own = keys!(verb = "read", role = "segment", lasting = true);
-            plot.fault("eio", target, (1500, 2500), own);
-        }
-        many => {
-            let count = if many == 5 { plot.nodes / 3 + 1 } else { plot.nodes };
-            for node in plot.nodes - count..plot.nodes {
-                plot.fault("disk_slow", &format!("node {node}"), time, slow.clone());
-            }
-            plot.span_ms = 4500;
-        }
+    };
+    let first = chance.below(shape.nodes - count + 1);
+    for node in first..first + count {
+        let own = own.clone().and(keys!(where = format!("node {node}")));
+        draft.fault(kind, 1, (900, 1), mend, own);
     }
+}
+
+/// The nodes restart in turn, the controller changes late, or any node has a short fault.
+fn restarts(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+    let kind = *chance.pick(&["depose", "net_delay", "pause", "power_loss", "process_crash"]);
+    let mut stop = |target: String, to_s: u64, mend: &str| {
+        draft.fault("process_stop", 1, (to_s * 1000 - 400, to_s), mend, keys!(where = target));
+    };
+    match chance.below(3) {
+        0 => (0..shape.nodes.min(shape.span_s - 1))
+            .for_each(|node| stop(format!("node {node}"), node + 2, "500ms")),
+        1 => stop("controller".into(), shape.span_s, "200ms"),
+        _ => draft.fault(kind, 1, (0, shape.span_s), "20ms..700ms", Table::new()),
+    }
+}
+
+fn clients(chance: &mut Chance, draft: &mut Draft, _: &Shape) {
+    let kind = *chance.pick(&["consume", "groups", "produce", "transactions"]);
+    if draft.broker.text("balance.mode") != Some("full") {
+        load(draft, kind, "3/s", Table::new());
+    }
+}
+
+fn tiering(chance: &mut Chance, draft: &mut Draft, _: &Shape) {
+    draft.load("tiering", keys!(local = chance.pick(&["all", "all", "bytes"]), segment = 20_000));
+    if chance.odds(1, 3) {
+        draft.fault("store_fails", 1, (1000, 2), FOR_GOOD, keys!(all = false));
+    }
+}
+
+/// One copy at a time, which a hung disk or an operator's throttled copies may hold up.
+fn slow_copies(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+    set!(draft.broker, "reassignment.max.concurrent.copies" = 1);
+    if has_small_disks(draft) || draft.has(&["operator"]) || chance.odds(2, 3) {
+        draft.fault("disk_stuck", 1, (2000, shape.span_s), FOR_GOOD, own(chance, "disk_stuck"));
+    } else {
+        set!(draft.broker, "reassignment.throttled.rate" = 30_000);
+        load(draft, "moves", "1/s", keys!(nodes = shape.nodes, replicas_min = 3, operations = 2));
+    }
+}
+
+fn misleading(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+    let kind = *chance.pick(&["crash_loop", "sync_hangs"]);
+    draft.fault(kind, 1, (2000, shape.span_s), FOR_GOOD, own(chance, kind));
 }

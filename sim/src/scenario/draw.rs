@@ -29,13 +29,16 @@ pub fn draw(seed: u64) -> Scenario {
 }
 
 pub(super) fn draft_of(seed: u64) -> Draft {
-    let special = super::mirroring::draw(seed).or_else(|| super::balancing::draw(seed));
-    let mut draft = special.unwrap_or_else(|| ordinary(seed));
+    let mut draft = super::mirroring::draw(seed).unwrap_or_else(|| ordinary(seed));
     set!(draft.head, title = format!("swarm seed {seed}"));
     draft
 }
 
 pub(super) fn ordinary(seed: u64) -> Draft {
+    super::balancing::draw(seed).unwrap_or_else(|| under_random_load(seed))
+}
+
+fn under_random_load(seed: u64) -> Draft {
     let mut chance = Chance::of(seed, Entity::World, Purpose::Scenario);
     let shape = &mut Shape::draw(seed, &mut chance);
     let focus = Focus::draw(&mut chance, shape);

@@ -20,8 +20,7 @@ const ONE_IN: u64 = 16;
 const ALWAYS_MIRRORED: u64 = 1 << 58;
 
 /// Workloads and faults that give up acknowledged records, or keep the feature level too low.
-pub(super) const EXCLUDED_KINDS: &[&str] =
-    &["features", "release", "store_loses", "store_rollback", "unclean"];
+pub(super) const EXCLUDED_KINDS: &[&str] = &["release", "store_loses", "store_rollback"];
 /// The same for settings, and those that expire the state of idle clients.
 const EXCLUDED_KEYS: &[&str] =
     &["feature.level.max", "log.flush", "producer.id.expiration.ms", "tool"];
@@ -185,11 +184,16 @@ fn first(seed: u64) -> Option<(Draft, u64)> {
     if !shape.is_small || loses_records || Focus::draw(chance, &mut shape).is_some() {
         return None;
     }
-    let draft = ordinary(seed);
+    let mut draft = ordinary(seed);
+    set!(draft.head, steady = false);
+    // The remedy for a fault that stays may give up a disk.
+    let has_few_replicas = draft.head.number("replicas").is_some_and(|count| count < 3);
     let is_excluded = draft.has(EXCLUDED_KINDS)
         || EXCLUDED_KEYS.iter().any(|key| draft.values(key).next().is_some())
-        || draft.faults.iter().any(|fault| fault.text("mend") == Some("never"));
-    (!is_excluded).then_some((draft, shape.span_s))
+        || super::balancing::has_small_disks(&draft)
+        || has_few_replicas && draft.faults.iter().any(|fault| fault.text("mend") == Some("never"));
+    let span_s: u64 = draft.head.text("span")?.strip_suffix('s')?.parse().ok()?;
+    (!is_excluded).then_some((draft, span_s))
 }
 
 /// Lets a whole migration fit a short run.
@@ -202,15 +206,8 @@ fn shorten(draft: &mut Draft) {
 }
 
 fn second(chance: &mut Chance, (nodes, span_s): (u64, u64), hides_fence: bool) -> Draft {
-    let shape = &Shape {
-        nodes,
-        founders: nodes,
-        replicas: nodes,
-        span_s,
-        is_small: true,
-        is_destructive: nodes > 1 && chance.odds(1, 6),
-        has_last_epochs: false,
-    };
+    let is_destructive = nodes > 1 && chance.odds(1, 6);
+    let shape = &Shape { is_destructive, ..Shape::small(nodes, span_s) };
     let head = keys!(title = "the second cluster", span = format!("{span_s}s"));
     let mut draft = Draft { head, ..Draft::default() };
     if shape.is_cluster() {

@@ -1,8 +1,7 @@
 //! How often the swarm draws each pair of features. This needs only the scenarios, and no runs.
 //!
 //! A feature is a workload, a fault, a tool, a setting, or something that happens to a topic. Two
-//! of the last kind count only on the same topic. The runs of [`balancing`] follow fixed
-//! stories, and do not count.
+//! of the last kind count only on the same topic. What only [`balancing`] draws does not count.
 
 use super::balancing;
 use super::draft::{Draft, Keys};
@@ -134,13 +133,12 @@ impl Default for Pairs {
 impl Pairs {
     /// Counts the scenario of a seed.
     pub fn add(&mut self, seed: u64) {
-        if balancing::draw(seed).is_none() {
-            self.add_draft(&draft_of(seed));
-        }
+        self.add_draft(&draft_of(seed));
     }
 
     fn add_draft(&mut self, draft: &Draft) {
         let mut names: Vec<&str> = draft.kinds().collect();
+        names.retain(|name| !balancing::DRAWN_HERE.contains(name));
         names.extend((!draft.head.is_true("cluster")).then_some(ONE_NODE));
         names.extend(SETTINGS.iter().filter(|(_, sign)| sign.is_met(draft)).map(|(name, _)| *name));
         let is_drawn = |tool: &&str| tool.strip_prefix("tool ") == draft.head.text("tool");

@@ -9,7 +9,7 @@ use crate::chance::{Chance, Entity, Purpose};
 const GIB: u64 = 1 << 30;
 
 /// What a dimension adds to a scenario.
-type Dimension = fn(&mut Chance, &mut Draft, &Shape);
+pub(super) type Dimension = fn(&mut Chance, &mut Draft, &Shape);
 
 const DIMENSIONS: [Dimension; 3] = [racks, disks, balancing];
 
@@ -24,12 +24,15 @@ pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
     }
 }
 
-fn racks(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+pub(super) fn racks(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
     set!(draft.head, racks = shape.nodes.min(*chance.pick(&[2, 3, 3, 3])));
 }
 
 /// Other files take some disks beyond their limit. What is left suffices for any workload.
-fn disks(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+pub(super) fn disks(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+    if draft.head.contains_key("disk_bytes") {
+        return;
+    }
     // From 10 GiB on, the controller ignores a disk that its logs have not filled.
     let sizes: Vec<u64> = (0..shape.nodes).map(|_| (8 + chance.below(2)) * GIB).collect();
     set!(draft.head, disk_bytes = sizes);

@@ -39,13 +39,18 @@ impl Shape {
             (false, false) => &[10, 10, 10, 20, 20, 40],
         });
         let is_destructive = chance.odds(1, 4);
+        Shape { founders, replicas, is_small, is_destructive, ..Shape::small(nodes, span_s) }
+    }
+
+    /// A small run without damage, with up to three replicas.
+    pub fn small(nodes: u64, span_s: u64) -> Shape {
         Shape {
             nodes,
-            founders,
-            replicas,
+            founders: nodes,
+            replicas: nodes.min(3),
             span_s,
-            is_small,
-            is_destructive,
+            is_small: true,
+            is_destructive: false,
             has_last_epochs: false,
         }
     }

@@ -88,6 +88,7 @@ impl World {
             });
             p.config.cleanup_delete
                 && !is_protected
+                && !self.may_be_read_only(&p.name)
                 && !p.is_tiered()
                 && is_listed
                 && (is_led || !p.replicated.is_shared())
@@ -253,7 +254,8 @@ impl World {
             }
             Ok(all)
         })?;
-        let partitions = partitions.unwrap_or_default();
+        let mut partitions = partitions.unwrap_or_default();
+        partitions.retain(|(name, _)| !self.may_be_read_only(name));
         for (name, index) in partitions.iter().cloned() {
             let mut batch = BatchBuilder::new(Codec::None);
             batch.push(self.wall_ms(), Some(b"remedy"), Some(b"remedy"), &[]);
