@@ -138,9 +138,6 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
 }
 
 fn check_under_faults(world: &mut World) -> Result<(), Failure> {
-    if world.has_unscheduled_faults() {
-        return Ok(());
-    }
     world.await_balance()?;
     world.check_availability()?;
     world.check_incidents()?;

@@ -163,11 +163,6 @@ impl World {
         result.unwrap_or_else(|panic| resume_unwind(panic)).map_err(of_second)
     }
 
-    /// Whether the operator injects faults of its own here, which no fork would heal.
-    pub(crate) fn has_unscheduled_faults(&self) -> bool {
-        self.pair.as_ref().is_some_and(|pair| pair.story.hides_fence && pair.owner == Side::Old)
-    }
-
     /// Whether a topic may refuse writes, as a copy or behind a fence.
     pub(crate) fn may_be_read_only(&self, topic: &str) -> bool {
         let is_standby = |pair: &Pair| pair.first == Side::Old && pair.owner == Side::New;

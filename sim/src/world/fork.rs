@@ -36,6 +36,7 @@ impl World {
         check: impl FnOnce(&mut World) -> Result<(), Failure>,
     ) -> Result<World, Failure> {
         fork.take_statistics(self);
+        fork.stall_records(None); // a migration's operator, who would end that, is not forked
         let original = std::mem::replace(self, fork);
         check(self)?;
         let mut fork = std::mem::replace(self, original);
