@@ -126,11 +126,14 @@ impl World {
     /// Whether the majority can elect a controller, and has disk space.
     fn can_control(&self, majority: &Majority) -> bool {
         let nodes = majority.0.iter().map(|id| self.nodes[*id as usize].shard.node());
-        let replicas = nodes.clone().filter_map(|node| node.partitions().get(&LogId::METADATA));
+        let replicas = nodes.filter_map(|node| node.partitions().get(&LogId::METADATA));
         let sets = replicas.clone().map(|p| &p.replicated.replica.hard().configuration);
         let is_quorum = |set: &Configuration| set.is_quorum(|id| self.is_healthy(majority, id));
-        let has_space = nodes.clone().all(|node| node.room() != Room::ReadOnly)
-            || self.scenario.pace.disk_bytes >= 1 << 30;
+        let has_space = majority.0.iter().all(|id| {
+            self.nodes[*id as usize].shard.node().room() != Room::ReadOnly
+                || self.scenario.disk_bytes_of(*id).unwrap_or(self.scenario.pace.disk_bytes)
+                    >= 1 << 30
+        });
         let is_able = has_space && self.can_read(majority, LogId::METADATA);
         replicas.count() < majority.0.len()
             || is_able && sets.max_by_key(|set| set.version).is_some_and(is_quorum)

@@ -9,7 +9,7 @@ use crate::heap::{MS, Nanos, SECOND};
 use crate::link::Piece;
 use crate::world::{Actor, Death, World};
 use sordini_core::seam::CloseReason;
-use sordini_log::LogId;
+use sordini_log::{LogId, Room};
 use std::collections::VecDeque;
 
 /// Longer than any pause between the retries of an append.
@@ -122,6 +122,10 @@ impl World {
             totals[Count::IdleNodeSeconds] += seconds;
             totals[Count::IdleLinkSeconds] += seconds * (self.nodes.len() as u64 - 1);
             totals[Count::IdleSlices] += passes * slices;
+            // No event announces free space, so a full node polls for it.
+            if core.room() == Room::ReadOnly {
+                totals[Count::IdleSlices] += rounds(self.scenario.storage.retry_ms);
+            }
             totals[Count::IdleScrubs] += scrubs * segments;
             totals[Count::IdleTieringRounds] += tiering;
         }
