@@ -18,13 +18,18 @@ pub(super) type Sockets = BTreeMap<ConnId, BytesMut>;
 impl World {
     /// Runs `sordini LINE` against this cluster until it exits. Spaces separate the arguments.
     pub(crate) fn command(&mut self, line: &str) -> Result<Exit, Failure> {
+        self.command_at(&Vec::from_iter(self.members().map(|node| node.id)), line)
+    }
+
+    /// The same with only these nodes in `--broker`.
+    pub(super) fn command_at(&mut self, nodes: &[u32], line: &str) -> Result<Exit, Failure> {
         self.tell(Actor::World, || format!("$ sordini {line}"));
-        let address = |node: &super::Node| {
+        let address = |id: &u32| {
             let host = &self.scenario.broker.endpoints[0].host;
-            format!("{host}:{}", Mirroring::FIRST_PORT + node.id as u16)
+            format!("{host}:{}", Mirroring::FIRST_PORT + *id as u16)
         };
         let mut args = Vec::from_iter(line.split_whitespace().map(String::from));
-        args.push(format!("--broker={}", Vec::from_iter(self.members().map(address)).join(",")));
+        args.push(format!("--broker={}", Vec::from_iter(nodes.iter().map(address)).join(",")));
         let mut process = Process::start(args, self.now, self.begins_ms);
         let (end, mut reply) = (self.now + RUN_TIME_MAX, Reply::Nothing);
         while self.now < end {

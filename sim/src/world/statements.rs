@@ -16,7 +16,7 @@ use crate::store::objects::Kind;
 use serde_json::Value;
 use sordini_admin::remedy::{Action, Remedy};
 use sordini_core::metadata::{FeatureLevel, NodeId};
-use sordini_log::LogId;
+use sordini_log::{LogId, Room};
 use sordini_wire::batch::walk;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
@@ -64,6 +64,20 @@ pub(super) fn remedies(exit: &Exit, list: &str) -> Vec<(Option<u64>, Remedy)> {
     items(&exit.json()[list]).iter().filter_map(read).collect()
 }
 
+/// The remedies that the operator of a cluster at rest follows, each with its command line.
+fn commands(exit: &Exit) -> Vec<(Action, String)> {
+    let line = |(_, remedy): (Option<u64>, Remedy)| {
+        let consent = match remedy.action {
+            Action::ResumeBalancing => "",
+            Action::Trim => "--execute",
+            Action::Upgrade => "--yes",
+            _ => return None,
+        };
+        Some((remedy.action, format!("{} {consent} --json --timeout 2", remedy.command?)))
+    };
+    ["problems", "warnings"].iter().flat_map(|list| remedies(exit, list)).filter_map(line).collect()
+}
+
 impl World {
     /// Repeats `attempt`, with growing pauses, until it finds nothing wrong.
     pub(super) fn insist(
@@ -106,19 +120,43 @@ impl World {
         for suspect in &suspects {
             self.insist(STATEMENTS, |world| world.unreported_loss(suspect))?;
         }
+        let mut has_command = false;
         self.insist(STATEMENTS, |world| {
             let unreadable = world.first_unreadable(&suspects)?;
             let exit = world.command(CHECK)?;
             let named = remedies(&exit, "problems");
+            has_command = !commands(&exit).is_empty();
             let wrong = match exit.code {
                 0 => world.outage().or(unreadable.map(|lost| format!("{lost:?} are unreadable"))),
                 _ if named.is_empty() => Some("it names no remedy".to_owned()),
-                _ => (named.iter().find(|(_, remedy)| !world.has_cause(remedy.action)))
+                _ => (named.iter().find(|(at, remedy)| !world.has_cause(*at, remedy.action)))
                     .map(|(_, remedy)| format!("no fault calls for {remedy:?}")),
             };
             Ok(wrong.map(|wrong| format!("{wrong}, but {}", describe(CHECK, &exit))))
         })?;
+        if has_command {
+            self.in_fork(|fork| fork.follow_remedies(views))?;
+        }
         self.insist(STATEMENTS, World::blocked_upgrade)
+    }
+
+    /// Runs each command that `cluster check` names, until it is named no more.
+    fn follow_remedies(&mut self, views: &Views) -> Result<(), Failure> {
+        // The operator may trim any partition.
+        views.keys().for_each(|part| self.ledger.ask_start(*part, None));
+        for named in commands(&self.command(CHECK)?) {
+            self.insist(STATEMENTS, |world| {
+                let exit = world.command(&named.1)?;
+                // This operator changes neither a topic's policy nor a node's release.
+                let is_declined = match named.0 {
+                    Action::Upgrade => exit.json()["to"] != FeatureLevel::LATEST.0,
+                    _ => exit.stderr.contains("cleanup.policy"),
+                };
+                let stays = !is_declined && commands(&world.command(CHECK)?).contains(&named);
+                Ok(stays.then(|| format!("the problem stays after {}", describe(&named.1, &exit))))
+            })?;
+        }
+        Ok(())
     }
 
     /// While a fault stays, in a fork: a cluster with an outage is not called healthy.
@@ -144,17 +182,27 @@ impl World {
     }
 
     /// Whether the faults can have left something behind that needs this action.
-    fn has_cause(&self, action: Action) -> bool {
+    fn has_cause(&self, at: Option<u64>, action: Action) -> bool {
         match action {
             Action::AddSpace => self.nodes.iter().any(|node| node.platter.capacity < 1 << 30),
             Action::StartNode => self.nodes.iter().any(|node| !node.listening),
             Action::Recover => self.may_have_lost_replicas() || self.may_lack_partitions(),
-            Action::Trim => self.has_harmed_a_disk() || self.scenario.image.is_some(),
+            Action::Trim | Action::Restore => {
+                self.has_harmed_a_disk() || self.scenario.image.is_some()
+            }
             Action::Upgrade | Action::MoveStore | Action::RestoreObject | Action::SkipChunk => {
                 self.store.losses.has(Kind::Everything)
             }
-            // A node's marks outlast their cause, and settings are the scenario's.
-            _ => true,
+            // A node's marks outlast their cause.
+            Action::RepairNode => self.nodes.iter().any(|node| {
+                at == Some(node.shard.node().me().0 as u64) && node.disturbed_until.is_some()
+            }),
+            Action::Configure => {
+                self.store.losses.has(Kind::Everything)
+                    || self.scenario.faults.iter().any(|fault| fault.name().starts_with("store_"))
+                    || self.scenario.image.is_some()
+            }
+            _ => false,
         }
     }
 
@@ -163,9 +211,11 @@ impl World {
         let exit = self.command(STATUS)?;
         let status = exit.json();
         let mut reported = items(&status["findings"]).iter().filter_map(Records::read);
-        // Nobody looks for lost objects in a store that is not the cluster's.
+        // Nobody looks for lost chunks in a store that is not the cluster's.
+        let is_unusable = |issue: &Value| issue["kind"] == "store_unusable";
         let is_reported = reported.any(|records| records.contains(&lost))
-            || items(&status["problems"]).iter().any(|issue| issue["kind"] == "store_unusable");
+            || items(&status["problems"]).iter().any(is_unusable)
+                && self.lost_records().iter().any(|records| records.contains(&lost));
         Ok((!is_reported)
             .then(|| format!("{lost:?} are unreadable, but {}", describe(STATUS, &exit))))
     }
@@ -204,25 +254,30 @@ impl World {
         }
     }
 
-    /// Doubles the full disks that `cluster check` names. Returns whether one has grown.
-    #[deprecated = "it hides a failure; use `converge_with_operator`"]
+    /// Doubles the small disks that are full, unasked. Returns whether there was one.
     pub fn enlarge_exhausted_disks(&mut self) -> bool {
-        self.add_requested_space().unwrap_or(false)
+        let full = self.exhausted_disks();
+        full.iter().for_each(|id| self.nodes[*id as usize].platter.capacity *= 2);
+        !full.is_empty()
+    }
+
+    fn exhausted_disks(&self) -> Vec<u32> {
+        let is_full = |node: &&Node| {
+            let (platter, sizes) = (&node.platter, &self.scenario.storage);
+            node.up
+                && self.scenario.disk_bytes_of(node.id) == Some(platter.capacity)
+                && (platter.counts.full > 0 || node.shard.node().room() == Room::ReadOnly)
+                && platter.free() < sizes.journal.file_bytes + 2 * sizes.reserve_bytes
+        };
+        self.nodes.iter().filter(is_full).map(|node| node.id).collect()
     }
 
     /// Doubles each small disk that is full, if `cluster check` names its node. That no placement
     /// would have avoided this is a matter for `repair_explained`. Returns whether one has grown.
     pub(super) fn add_requested_space(&mut self) -> Result<bool, Failure> {
-        let is_full = |world: &World, id: &u32| {
-            let node = &world.nodes[*id as usize];
-            node.up
-                && world.scenario.disk_bytes_of(*id) == Some(node.platter.capacity)
-                && node.platter.counts.full > 0
-                && node.platter.free() < world.scenario.storage.journal.file_bytes
-        };
         let (end, mut has_grown) = (self.now + 10 * SECOND, false);
         loop {
-            let full = Vec::from_iter((0..self.scenario.nodes).filter(|id| is_full(self, id)));
+            let full = self.exhausted_disks();
             if full.is_empty() || self.now > end {
                 return Ok(has_grown);
             }

@@ -7,7 +7,10 @@
 use super::settings::Settings;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
+use crate::world::command::describe;
+use crate::world::statements::items;
 use crate::world::{Actor, Kind, Node, World};
+use serde_json::Value;
 use sordini_admin::remedy::Action;
 use sordini_core::base::balance::{Blocked, Goal, Obstacle, Plan, WhatIf};
 use sordini_core::metadata::{FeatureLevel, Metadata, NodeId};
@@ -16,6 +19,7 @@ use sordini_log::disk::Lane;
 use sordini_log::{LogId, Room};
 
 const CHECK: &str = "repair_explained";
+const EXPLAIN: &str = "cluster balance explain --json --timeout 2";
 const PERIOD: Nanos = 200 * MS;
 /// Everything must be repaired or named for so long, which outlasts a process in a crash loop.
 const STABLE: Nanos = SECOND;
@@ -23,6 +27,19 @@ const STABLE: Nanos = SECOND;
 pub(super) const DISK_SLACK: u64 = 3;
 /// Only other files can fill so large a disk in a run, and then the limit does not apply.
 pub(super) const LARGE_DISK: u64 = 10 << 30;
+
+/// The first remedy that is needed, or a check and the defect that fails it.
+type Verdict = Result<Option<Action>, (&'static str, String)>;
+
+/// A blocked goal, as the command prints it.
+fn read_blocked(json: &Value) -> Option<Blocked> {
+    let mut one = Blocked::default();
+    one.goal = *Goal::ALL.iter().find(|goal| json["goal"] == goal.name())?;
+    one.obstacle = *Obstacle::ALL.iter().find(|obstacle| json["obstacle"] == obstacle.name())?;
+    (one.node, one.count) = (json["node"].as_i64().map(|id| id as i32), json["count"].as_u64()?);
+    one.partition = json["partition"].as_str().unwrap_or_default().into();
+    Some(one)
+}
 
 /// Something that needs a repair.
 struct Defect {
@@ -94,7 +111,7 @@ impl World {
         while self.owes_repairs() {
             self.pause(PERIOD)?;
             let is_late = self.now > began + patience;
-            match self.next_remedy(applied) {
+            match self.ask_controller(applied)? {
                 Some(Ok(remedy)) if self.now >= stable_since + STABLE => {
                     self.looks.entry(CHECK).or_default().judge();
                     return Ok(remedy);
@@ -107,7 +124,10 @@ impl World {
                 }
                 // A missing controller is a matter for the availability check.
                 None if is_late => break,
-                _ => stable_since = self.now,
+                _ => {
+                    self.pause(2 * PERIOD)?;
+                    stable_since = self.now;
+                }
             }
         }
         self.looks.entry(CHECK).or_default().excuses(true);
@@ -134,7 +154,7 @@ impl World {
             && faults.all(|name| name.starts_with("store_") || name == "disk_full" && has_room())
     }
 
-    /// What `sordini cluster balance explain` would show.
+    /// The plan of this instant, for the checks during which no time may pass.
     pub(super) fn controller_plan(&self) -> Option<Plan> {
         let node = self.leader(LogId::METADATA)?;
         let (mono, wall) = (node.clock.mono(self.now), node.clock.wall(self.now));
@@ -142,18 +162,26 @@ impl World {
         node.shard.node().explain_balance(now, &WhatIf::default())
     }
 
-    /// The first remedy that the controller asks for, or a defect for which it names none.
-    fn next_remedy(
-        &self,
-        applied: &[Action],
-    ) -> Option<Result<Option<Action>, (&'static str, String)>> {
-        let metadata = self.leader(LogId::METADATA)?.shard.node().metadata();
-        let (Plan { blocked, running, .. }, mut remedies) = (self.controller_plan()?, Vec::new());
-        let fails = |check: &'static str, what: String| {
-            Some(Err((check, format!("{what}; blocked: {blocked:?}; running: {running:?}"))))
+    /// Runs the command if anything needs an explanation. None without a working controller.
+    fn ask_controller(&mut self, applied: &[Action]) -> Result<Option<Verdict>, Failure> {
+        let unexplained = self.next_remedy(&[], applied);
+        let (Some(Err(_)), Some(id)) = (&unexplained, self.controller()) else {
+            return Ok(unexplained);
         };
-        if let Some(what) = self.possible_repair(&blocked) {
-            return fails(super::HEALS, what);
+        let exit = self.command_at(&[id], EXPLAIN)?;
+        let blocked =
+            Vec::from_iter(items(&exit.json()["blocked"]).iter().filter_map(read_blocked));
+        let must_explain = exit.code == 0 || self.can_work(&self.nodes[id as usize]);
+        let verdict = self.next_remedy(&blocked, applied).filter(|_| must_explain);
+        let said = describe(EXPLAIN, &exit);
+        Ok(verdict.map(|one| one.map_err(|(check, what)| (check, format!("{what}, and {said}")))))
+    }
+
+    fn next_remedy(&self, blocked: &[Blocked], applied: &[Action]) -> Option<Verdict> {
+        let metadata = self.leader(LogId::METADATA)?.shard.node().metadata();
+        let mut remedies = Vec::new();
+        if let Some(what) = self.possible_repair(blocked) {
+            return Some(Err((super::HEALS, what)));
         }
         // Whatever else is broken may wait for an absent node.
         if !Settings::read(&self.scenario, metadata).replaces_in_a_run() {
@@ -163,7 +191,7 @@ impl World {
             let named =
                 blocked.iter().filter(|one| defect.is_named_by(one)).filter_map(Action::unblocking);
             let Some(remedy) = named.filter(|remedy| !applied.contains(remedy)).min() else {
-                return fails(CHECK, defect.what);
+                return Some(Err((CHECK, defect.what)));
             };
             remedies.push(remedy);
         }
