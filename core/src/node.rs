@@ -160,7 +160,7 @@ impl Node {
             }
         }
         let Some(ticket) =
-            self.replicas.disk_tasks.complete(&self.replicas.partitions, ctx, number)
+            self.replicas.disk_tasks.complete(&self.replicas.partitions, &self.waits, ctx, number)
         else {
             return;
         };

@@ -54,6 +54,12 @@ struct Window {
 }
 
 impl Window {
+    /// A read has completed. Drops the next ones for as long as `cancel` takes them.
+    fn advance(&mut self, done: u64, mut cancel: impl FnMut(u64) -> bool) {
+        self.submitted.retain(|other| *other != done);
+        while self.waiting.pop_front_if(|(number, _)| cancel(*number)).is_some() {}
+    }
+
     fn fill(&mut self, reads_max: usize, disk: &mut Vec<DiskOp>) {
         while mutant!(J12, self.submitted.len() < reads_max, true)
             && let Some((number, kind)) = self.waiting.pop_front()
@@ -149,17 +155,25 @@ impl DiskTasks {
         self.next += 1;
     }
 
-    /// The ticket of a completed operation, unless its scope has ended.
+    /// The ticket of a completed operation, unless its scope has ended. Queued reads whose request
+    /// or scope has ended never reach the disk.
     pub fn complete(
         &mut self,
         partitions: &Partitions,
+        waits: &Waits,
         ctx: &mut TurnContext<'_>,
         number: u64,
     ) -> Option<Ticket> {
         let (ticket, scope) = self.tasks.remove(&number)?;
         let reader = Reader::of(ticket);
         if let Some(window) = self.windows.get_mut(&reader) {
-            window.submitted.retain(|other| *other != number);
+            window.advance(number, |next| {
+                let is_wanted = match self.tasks[&next] {
+                    (Ticket::Request { id, .. }, _) => waits.has(id),
+                    (_, scope) => scope.is_live(partitions),
+                };
+                !is_wanted && self.tasks.remove(&next).is_some()
+            });
             window.fill(self.reads_max, ctx.disk);
             if window.submitted.is_empty() {
                 self.windows.remove(&reader);
@@ -205,5 +219,21 @@ impl DiskTasks {
             matches!(ticket, Ticket::Scrub(_) | Ticket::Damage(_) | Ticket::Upload(_) | Ticket::Cut)
         };
         self.tasks.values().filter(|(ticket, _)| !verifies(ticket)).count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sordini_log::disk::FileName;
+
+    #[test]
+    fn cancelled_reads_leave_their_place_to_the_next() {
+        let read = |at| (at, OpKind::Read { file: FileName::Journal(0), at, len: 1 });
+        let mut window = Window { submitted: vec![0], waiting: (1..5).map(read).collect() };
+        let mut disk = Vec::new();
+        window.advance(0, |number| number < 3);
+        window.fill(1, &mut disk);
+        assert_eq!((window.submitted, window.waiting.len(), disk.len()), (vec![3], 1, 1));
     }
 }
