@@ -256,6 +256,7 @@ impl Conns {
     /// The machine has processed the oldest read.
     fn credit(&mut self) {
         let (id, len) = self.window.pop();
+        self.gate.seen(id);
         let Some(conn) = self.conns.get_mut(&id) else { return };
         conn.unseen -= len;
         if conn.inflow.is_unsettled() {
@@ -440,7 +441,7 @@ impl Conns {
                 }
                 (conn.moved, conn.unseen) = (self.now, conn.unseen + len);
                 self.window.push(id, len);
-                if conn.inflow.holds_memory() {
+                if conn.inflow.holds_memory() || self.gate.is_closed() {
                     self.window.wait();
                 }
                 self.reports.reads += 1;
@@ -542,7 +543,8 @@ impl Conns {
         }
         self.reports.notes.push(Note::Left { conn: id, origin: conn.origin, ip: conn.peer.ip() });
         self.held.change(conn.outflow.held(), 0);
-        self.gate.charge(&mut conn.tls_charge, 0);
+        self.gate.charge(id, &mut conn.tls_charge, 0);
+        self.gate.seen(id);
         conn.inflow = Inflow::default();
         self.reports.progress(id, &mut conn);
         match conn.life {
@@ -570,7 +572,7 @@ impl Conns {
                 conn.reading = false;
                 conn.inflow.pause();
                 let bytes = conn.tls_bytes();
-                self.gate.charge(&mut conn.tls_charge, bytes);
+                self.gate.charge(id, &mut conn.tls_charge, bytes);
                 self.reports.progress(id, conn);
                 // It may read on once it knows.
                 if conn.sent > 0 {
@@ -579,7 +581,7 @@ impl Conns {
             }
             NetOp::ReadOn { .. } => {
                 conn.reading = true;
-                self.gate.charge(&mut conn.tls_charge, 0);
+                self.gate.charge(id, &mut conn.tls_charge, 0);
                 self.reports.progress(id, conn);
                 line_up(&mut self.line, id, conn);
             }
