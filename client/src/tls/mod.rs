@@ -12,7 +12,7 @@ mod verifiers;
 use anyhow::{Context, Result, ensure};
 pub use problem::CertificateProblem;
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::CertificateDer;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;
 use rustls::version::{TLS12, TLS13};
@@ -20,7 +20,7 @@ use rustls::{ClientConfig, ServerConfig, SupportedCipherSuite, SupportedProtocol
 use std::path::Path;
 use std::sync::{Arc, RwLock};
 use store::KeyPair;
-use trust::Trust;
+use trust::{Role, Trust};
 use verifiers::{ClientVerifier, Peers, ServerVerifier};
 
 /// Looks up the value of a property.
@@ -46,6 +46,21 @@ pub fn server(keys: &Keys<'_>) -> Result<ServerSettings> {
 /// must name one of `hosts`.
 pub fn peer(keys: &Keys<'_>, hosts: &PeerHosts) -> Result<(ServerSettings, ClientConfig)> {
     Ok((serve(keys, Some(hosts))?, client(keys)?))
+}
+
+/// Checks that a peer with the same truststore would trust this keystore, as a server and as a
+/// client. Host names are not checked.
+pub fn verify_own(keys: &Keys<'_>) -> Result<()> {
+    let own = signing::certified(key_pair(keys)?.context("ssl.keystore.location is missing")?)?;
+    let trusted = trusted(keys)?.context("ssl.truststore.location is missing")?;
+    let trust = Trust::new(trusted, false, &provider(keys)?)?;
+    for role in [Role::Server, Role::Client] {
+        if let Err(error) = trust.verify(&own.cert[0], &own.cert[1..], role, UnixTime::now()) {
+            let error = std::io::Error::other(error);
+            return Err(CertificateProblem::of(&error).map_or(error.into(), anyhow::Error::new));
+        }
+    }
+    Ok(())
 }
 
 fn serve(keys: &Keys<'_>, hosts: Option<&PeerHosts>) -> Result<ServerSettings> {
