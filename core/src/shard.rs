@@ -5,6 +5,7 @@
 
 mod audit;
 mod entry;
+mod hung_producers;
 mod intake;
 mod invariants;
 mod logins;
@@ -338,6 +339,7 @@ impl Shard {
                 Reply::Close(why) => refuse(session, None, why, out),
             }
             self.node.replicas.sending.on_response(id, session.unsent());
+            self.node.coordinators.awaited_offsets.on_response(now.mono, id.conn);
             self.ready.insert(id.conn);
         }
         for (id, reply) in of_peers {
@@ -448,6 +450,7 @@ impl Shard {
                 break;
             }
         }
+        self.wake_hung_producers(now.mono, out);
         self.admit_requests(now.mono, out);
         if !self.listening_to_peers && self.node.replicas.speaks_to_peers(&self.node.local) {
             self.listening_to_peers = true;
@@ -660,7 +663,8 @@ impl Machine for Shard {
         let dismissal = self.dismissals.keys().next().map(|(at, _)| *at);
         let release = self.held_back.first().map(|(at, _)| *at);
         let (intake, logins) = (self.reading.deadline(), self.logins.deadline());
-        [self.node.deadline(), dismissal, release, self.unread_until, intake, logins]
+        let offsets = self.node.coordinators.awaited_offsets.deadline();
+        [self.node.deadline(), dismissal, release, self.unread_until, intake, logins, offsets]
             .into_iter()
             .flatten()
             .min()

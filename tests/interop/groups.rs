@@ -65,7 +65,6 @@ fn a_group_of_the_new_protocol_is_shown_with_its_members() {
 }
 
 #[test]
-#[ignore = "fails: producers still hang when nodes restart seconds apart (docs/clients.md)"]
 fn librdkafka_commits_offsets_in_transactions_through_a_rolling_restart() {
     let (dir, layout) = (scratch(), Layout::new(3));
     let start = |id: usize| layout.start(id, dir.path(), &[]);

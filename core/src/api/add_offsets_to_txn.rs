@@ -42,7 +42,12 @@ pub fn handle(
         node.coordinators.offsets_partition(&node.replicas, &node.local, &request.group_id);
     let who = Producer { id: request.producer_id, epoch: request.producer_epoch };
     match node.transact(ctx, id, |all, turn| all.add(turn, id, who, [partition], 0)) {
-        Ok(((), needs)) => Ok(Served::after(needs, answer(ErrorCode::NONE))),
+        Ok(((), needs)) => {
+            if ctx.request.is_librdkafka {
+                node.coordinators.awaited_offsets.expect(call.id.conn, who.id);
+            }
+            Ok(Served::after(needs, answer(ErrorCode::NONE)))
+        }
         Err(why) => {
             busy(node, ctx, id, why)?;
             Ok(Served::now(answer(code(why, call.version >= KNOWS_FENCED))))

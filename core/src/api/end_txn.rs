@@ -32,6 +32,7 @@ pub fn handle(
     call: Call,
     request: EndTxnRequest,
 ) -> Result<Served, Stop> {
+    node.coordinators.awaited_offsets.forget(call.id.conn);
     let id = &request.transactional_id;
     if !node.rights(ctx).may(Operation::Write, Kind::TransactionalId, id) {
         return Ok(Served::now(failed(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)));

@@ -14,11 +14,8 @@ use crate::acl::{Kind, Operation};
 use crate::base::{Call, Condition};
 use crate::metadata::draft::{Admin, Broker};
 use crate::metadata::topics::{Size, TopicError, check_name};
-use crate::metadata::{
-    Metadata, NodeId, Partition, TRANSACTION_TOPIC, Topic, TopicId, is_internal,
-};
+use crate::metadata::{Metadata, NodeId, Partition, Topic, TopicId, is_internal};
 use crate::node::{Node, TurnContext};
-use crate::partition::replica::TICK_MS;
 use crate::waits::Served;
 use sordini_btree::BTreeSet;
 use sordini_log::Epoch;
@@ -37,8 +34,6 @@ pub const NOT_ASKED: i32 = i32::MIN;
 const CREATION_MS: u64 = 5000;
 /// Further topics of a request are created when it is served again, so that others get a turn.
 const PARTITIONS_PER_TURN: usize = 100;
-/// How long librdkafka's producers are told of a node that is down, ms.
-const ABSENT_MS: u64 = 300_000;
 
 /// What is done about a topic that this node does not know.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -65,8 +60,7 @@ pub fn handle(
     request: MetadataRequest,
 ) -> Result<Served, Stop> {
     let version = call.version;
-    if let Some(mut seen) = node.read_metadata(ctx, |admin| answer(admin, &request, version)) {
-        add_absent_brokers(node, ctx, &request, &mut seen);
+    if let Some(seen) = node.read_metadata(ctx, |admin| answer(admin, &request, version)) {
         return Ok(Served::now(seen));
     }
     if has_majority_stopped(node) {
@@ -93,40 +87,8 @@ pub fn handle(
             return Err(Stop::Until { need, wait_ms: CREATION_MS });
         }
     }
-    let (mut response, need) = node.propose(ctx, |admin| answer(admin, &request, version));
-    add_absent_brokers(node, ctx, &request, &mut response);
+    let (response, need) = node.propose(ctx, |admin| answer(admin, &request, version));
     Ok(Served::after(need, response))
-}
-
-/// Keeps nodes that are down listed for what may be a transactional librdkafka producer.
-///
-/// librdkafka drops a broker that Metadata omits, but keeps it in its cache of group coordinators.
-/// `send_offsets_to_transaction` then waits for a connection that is never attempted. While the
-/// broker is listed, the attempt fails, and the client looks the coordinator up again.
-///
-/// Admin clients send some requests to every listed broker, so this is as narrow as it can be: a
-/// producer names its topics, and by default allows their creation.
-fn add_absent_brokers(
-    node: &Node,
-    ctx: &TurnContext<'_>,
-    request: &MetadataRequest,
-    response: &mut MetadataResponse,
-) {
-    let may_transact = ctx.request.is_librdkafka
-        && request.topics.as_ref().is_some_and(|topics| !topics.is_empty())
-        && node.metadata().topic(TRANSACTION_TOPIC).is_some();
-    if !may_transact || response.error_code != 0 {
-        return;
-    }
-    let ms = if request.allow_auto_topic_creation { ABSENT_MS } else { node.config().session_ms };
-    let ticks = u32::try_from(ms / TICK_MS).unwrap_or(u32::MAX);
-    for id in node.metadata().nodes().keys() {
-        if let Err(at) = response.brokers.binary_search_by_key(&id.0, |listed| listed.node_id)
-            && let Some(absent) = node.peers().recent_broker(*id, ctx.request.listener, ticks)
-        {
-            response.brokers.insert(at, broker(absent));
-        }
-    }
 }
 
 /// Whether so many voters have shut down that the cluster can have no controller.

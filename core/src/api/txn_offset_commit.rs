@@ -140,6 +140,9 @@ fn commit(
     if let Err(code) = join(node, ctx, knows, &request.transactional_id, producer, log)? {
         return Ok(Err(code));
     }
+    if ctx.request.is_librdkafka && !knows.joining && ctx.request.held_since.is_none() {
+        node.coordinators.report_offsets(&node.replicas, log, &request.transactional_id, producer);
+    }
     let who = Committer {
         member: &request.member_id,
         instance: request.group_instance_id.as_deref(),

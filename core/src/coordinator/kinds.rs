@@ -165,6 +165,7 @@ impl Coordinators {
 
     /// A client's connection has closed.
     pub(crate) fn connection_closed(&mut self, conn: ConnId) {
+        self.awaited_offsets.forget(conn);
         for kind in KINDS {
             (kind.connection_closed)(self, conn);
         }

@@ -105,13 +105,26 @@ impl Coordinators {
         if answer.is_none() {
             let number = self.barriers.next_number();
             if joined.ask(producer, number, ctx.now.mono) {
-                let partition = replicas.partition(log);
-                let place = (Str::from(&*partition.name), partition.index);
+                let place = place_of(replicas, log);
                 let join = Join { id: id.detached(), producer, place, adds, number };
                 self.messages.sent.push_back(Message::Join(join));
             }
         }
         answer
+    }
+
+    /// Tells the transaction coordinator of a TxnOffsetCommit that needed no verification, for
+    /// [`super::awaited_offsets`]. The response matches no question, and is ignored.
+    pub(crate) fn report_offsets(
+        &mut self,
+        replicas: &Replicas,
+        log: LogId,
+        id: &Str,
+        producer: Producer,
+    ) {
+        let (place, number) = (place_of(replicas, log), self.barriers.next_number());
+        let join = Join { id: id.detached(), producer, place, adds: false, number };
+        self.messages.sent.push_back(Message::Join(join));
     }
 
     /// Whether any message can be delivered now.
@@ -337,6 +350,9 @@ impl Coordinators {
         (join, refusal): (Join, Option<Refusal>),
     ) {
         let Join { id, producer, place, adds, .. } = &join;
+        if *place.0 == *OFFSETS_TOPIC {
+            self.awaited_offsets.arrived(producer.id);
+        }
         if local.is_clustered() && self.transactions.runtime.coordinator_of(replicas, id).is_err() {
             return; // it is another node's by now, which will be asked
         }
@@ -447,6 +463,11 @@ fn frame_for(replicas: &Replicas, peers: &Peers, node: NodeId, message: Message)
         }
         message => Frame::Transaction(message),
     }
+}
+
+fn place_of(replicas: &Replicas, log: LogId) -> Place {
+    let partition = replicas.partition(log);
+    (Str::from(&*partition.name), partition.index)
 }
 
 /// The log of the coordinator of a transactional id.

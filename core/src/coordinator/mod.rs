@@ -1,6 +1,7 @@
 //! The group and transaction coordinators of this node, and the messages between them and the
 //! partitions. Their rules are the pure machines of [`crate::group`] and [`crate::txn`].
 
+mod awaited_offsets;
 mod barriers;
 pub(crate) mod commit_gate;
 pub(crate) mod coverage;
@@ -19,6 +20,7 @@ pub(crate) use kinds::LoadRead;
 
 use crate::metadata::Metadata;
 use crate::share::messages::Message;
+use awaited_offsets::AwaitedOffsets;
 use barriers::Barriers;
 use groups::GroupCoordinators;
 use messages::MessageQueue;
@@ -43,6 +45,7 @@ pub(crate) struct Coordinators {
     messages: MessageQueue,
     barriers: Barriers,
     commit_gate: commit_gate::CommitGate,
+    pub awaited_offsets: AwaitedOffsets,
     /// Messages for share delivery, with their senders.
     share_inbox: Vec<(NodeId, Message)>,
 }
@@ -86,6 +89,7 @@ impl Coordinators {
     }
 
     pub fn invariants(&self) {
+        self.awaited_offsets.invariants();
         self.groups.runtime.invariants();
         self.groups.runtime.loaded().for_each(|(_, groups)| groups.invariants());
         self.transactions.runtime.invariants();

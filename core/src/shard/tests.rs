@@ -8,6 +8,7 @@ mod compaction;
 mod coordinators;
 mod entry;
 mod full_disk;
+mod hung_producers;
 mod kafka_suite;
 mod large_batches;
 mod limits;

@@ -8,7 +8,9 @@
 //!
 //! Parameters: `partitions` (2), `expires` ("3s", after which the broker aborts), `own_epochs`
 //! (true): each transaction has an epoch of its own, and the broker adds partitions by itself
-//! (KIP-890).
+//! (KIP-890). Without that, `hangs` (0) percent of the transactions wait after AddOffsetsToTxn
+//! until a connection closes, as librdkafka's can. The swarm leaves it off, since its faults can
+//! hide a close.
 
 use super::committed::{committed, value};
 use super::tenure::Tenure;
@@ -19,6 +21,7 @@ use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::groups::TRANSACTIONS;
 use crate::ledger::transactions::Copying;
+use crate::routing::Destination;
 use crate::scenario::{BadInput, Params, keys};
 use sordini_btree::BTreeMap;
 use sordini_wire::batch::BatchBuilder;
@@ -28,6 +31,7 @@ use sordini_wire::message::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffse
 use sordini_wire::message::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
 };
+use sordini_wire::message::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use sordini_wire::message::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
 use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
 use sordini_wire::message::fetch::PartitionData;
@@ -54,6 +58,7 @@ pub const ROW: Row = Row {
         ("partitions", "2", "number of partitions"),
         ("expires", "\"3s\"", "transaction timeout"),
         ("own_epochs", "true", "use transaction protocol version 2 (KIP-890)"),
+        ("hangs", "0", "without own_epochs, percentage of transactions that hang like librdkafka"),
         STEADY,
         RECONNECTS,
     ],
@@ -64,6 +69,9 @@ pub const ROW: Row = Row {
 /// Error codes of coordinators.
 const LOADING: i16 = 14;
 const NOT_COORDINATOR: i16 = 16;
+
+/// How long the broker may let a copier hang.
+const HANG_MAX: Nanos = 3 * SECOND;
 
 /// A producer that nobody knows.
 const STRANGER: (i64, i16) = (1 << 60, 0);
@@ -79,6 +87,8 @@ enum Next {
     AddPartition,
     /// Write the copies.
     Write,
+    /// Tell the coordinator that it is librdkafka.
+    Introduce,
     /// Name the group to the coordinator.
     AddOffsets,
     /// Commit how far it has read.
@@ -123,6 +133,12 @@ struct Copier {
     own_epochs: bool,
     is_steady: bool,
     keeps_connections: bool,
+    hangs_percent: u64,
+    /// When the connection was accepted on which it last introduced itself.
+    introduced: Option<Nanos>,
+    /// Since when it waits for a connection to close, and how long that took the last time.
+    hangs_since: Option<Nanos>,
+    last_hang: Nanos,
     /// How many of the preparations are done: two topics and two coordinators.
     prepared: usize,
     /// Whether an answer is waited for.
@@ -143,6 +159,10 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         own_epochs: params.flag("own_epochs")?.unwrap_or(true),
         is_steady: params.flag("steady")?.unwrap_or(false),
         keeps_connections: super::keeps_connections(params)?,
+        hangs_percent: params.number("hangs", 0..101)?.unwrap_or(0),
+        introduced: None,
+        hangs_since: None,
+        last_hang: 0,
         prepared: 0,
         asked: false,
         seat: None,
@@ -191,7 +211,7 @@ impl Load for Copier {
     }
 
     fn send(&mut self, ctx: &mut ClientContext<'_>) -> Option<Ask> {
-        let work = self.work.clone().filter(|_| !self.asked)?;
+        let work = self.work.clone().filter(|_| !self.asked && self.hangs_since.is_none())?;
         let ask = if self.prepared < 4 {
             self.ask_preparation(ctx)
         } else if work.next == Next::Check {
@@ -224,6 +244,10 @@ impl Load for Copier {
         answer: &mut Reader,
     ) -> Result<Outcome, Failure> {
         self.asked = false;
+        if self.last_hang > HANG_MAX {
+            let ms = self.last_hang / MS;
+            return Err(wrong(format!("a producer hung for {ms} ms after AddOffsetsToTxn")));
+        }
         if self.prepared < 4 {
             return self.prepare(asked, answer);
         }
@@ -272,8 +296,14 @@ impl Load for Copier {
             Next::Fill => Next::Read,
             Next::AddPartition => Next::Write,
             Next::Write if self.own_epochs => Next::Offsets,
-            Next::Write => Next::AddOffsets,
-            Next::AddOffsets => Next::Offsets,
+            Next::Write if self.hangs_percent > 0 => Next::Introduce,
+            Next::Write | Next::Introduce => Next::AddOffsets,
+            Next::AddOffsets => {
+                if self.introduced == Some(asked.accepted) && ctx.happens(self.hangs_percent) {
+                    self.hangs_since = Some(ctx.now);
+                }
+                Next::Offsets
+            }
             Next::Offsets if work.wish.is_none() => {
                 // The process dies, and another one comes sooner or later.
                 let ms = ctx.chance.below(2 * self.timeout_ms as u64);
@@ -295,6 +325,9 @@ impl Load for Copier {
 
     fn lost(&mut self, ctx: &mut ClientContext<'_>) {
         self.tenure.lost(ctx);
+        if let Some(since) = self.hangs_since.take() {
+            self.last_hang = ctx.now - since;
+        }
         if std::mem::take(&mut self.asked) {
             ctx.ledger.tally.unknown += 1;
             self.give_up();
@@ -454,6 +487,18 @@ impl Copier {
                 request.transactional_id = Some(self.id(partition));
                 patient(ctx.ask(&request, if self.own_epochs { 12 } else { 9 }, 0), PATIENCE)
             }
+            Next::Introduce => {
+                let request = ApiVersionsRequest {
+                    client_software_name: Str::of("simulated-librdkafka"),
+                    client_software_version: Str::of("2.16.1"),
+                    ..Default::default()
+                };
+                let mut ask = ctx.ask(&request, 3, 0);
+                if ctx.ledger.is_cluster {
+                    ask.to = Destination::Coordinator(1, self.id(partition).to_string());
+                }
+                ask
+            }
             Next::AddOffsets => {
                 let request = AddOffsetsToTxnRequest {
                     transactional_id: self.id(partition),
@@ -540,6 +585,10 @@ impl Copier {
                 let topic = added.results_by_topic_v3_and_below.first();
                 let part = topic.and_then(|topic| topic.results_by_partition.first());
                 part.ok_or_else(missing)?.partition_error_code
+            }
+            ApiVersionsRequest::API_KEY => {
+                self.introduced = Some(asked.accepted);
+                wire::decoded::<ApiVersionsResponse>(answer, version)?.error_code
             }
             AddOffsetsToTxnRequest::API_KEY => {
                 wire::decoded::<AddOffsetsToTxnResponse>(answer, version)?.error_code
