@@ -323,6 +323,9 @@ impl Shard {
 
     /// Hands the node's answers to their sessions. A session that has got room again is taken up in the same step.
     fn answer(&mut self, now: Now, out: &mut Outbox) {
+        if self.node.waits.replies_mut().is_empty() {
+            return;
+        }
         self.charge(now);
         self.add_token_hmacs(out);
         let (sessions, requests) = (&mut self.sessions, &mut self.requests);
@@ -397,12 +400,10 @@ impl Shard {
     /// those that were taken and wait for nothing else any more, then in the order in which they
     /// came.
     fn serve_stalled(&mut self, now: Now, out: &mut Outbox) {
-        self.node.replicas.resume_appends(
-            &self.node.local,
-            &mut self.node.peers,
-            &mut self.node.waits,
-            &mut context(now, out),
-        );
+        let Node { replicas, local, peers, waits, .. } = &mut self.node;
+        if replicas.validation.has_held() {
+            replicas.resume_appends(local, peers, waits, &mut context(now, out));
+        }
         self.answer(now, out);
         let waits = &mut self.node.waits;
         for conn in waits.take_timed_out().into_iter().chain(waits.again()) {
@@ -435,7 +436,9 @@ impl Shard {
             self.serve(now, conn, out);
         }
         loop {
-            self.node.deliver_messages(&mut context(now, out));
+            if self.node.coordinators.has_pending_messages() {
+                self.node.deliver_messages(&mut context(now, out));
+            }
             self.serve_peers(now, out);
             self.answer(now, out);
             self.serve_stalled(now, out);

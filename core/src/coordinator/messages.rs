@@ -127,6 +127,11 @@ impl Coordinators {
         self.messages.sent.push_back(Message::Join(join));
     }
 
+    /// Whether any message is to be delivered, now or later.
+    pub(crate) fn has_pending_messages(&self) -> bool {
+        self.has_messages() || !self.messages.late.is_empty() || !self.messages.written.is_empty()
+    }
+
     /// Whether any message can be delivered now.
     pub(crate) fn has_messages(&self) -> bool {
         !self.messages.sent.is_empty() || !self.messages.joins.is_empty()

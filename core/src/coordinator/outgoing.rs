@@ -37,6 +37,10 @@ impl<T> Outbound<T> {
         self.fresh.push(Entry { number: self.count, needs, item });
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.fresh.is_empty() && self.waiting.is_empty()
+    }
+
     pub fn retain(&mut self, keeps: impl Fn(&T) -> bool) {
         for entries in self.waiting.values_mut().chain([&mut self.fresh]) {
             entries.retain(|entry| keeps(&entry.item));
@@ -45,6 +49,10 @@ impl<T> Outbound<T> {
 
     /// Takes the items whose needs are met, oldest first. Drops those of an ended leadership.
     pub fn take_ready(&mut self, replicas: &Replicas, waits: &mut Waits) -> Vec<T> {
+        if self.is_empty() {
+            waits.moved_logs().for_messages.clear();
+            return Vec::new();
+        }
         let mut entries = std::mem::take(&mut self.fresh);
         for log in waits.moved_logs().for_messages.drain(..) {
             entries.extend(self.waiting.remove(&log).into_iter().flatten());

@@ -204,6 +204,9 @@ impl Deliveries {
         }
         // Twice, because the requests that the first pass completes change partitions again.
         for wakes_waiters in [true, false] {
+            if self.woken.is_empty() && self.woken_requests.is_empty() {
+                return;
+            }
             for number in std::mem::take(&mut self.woken) {
                 self.attend(replicas, cx, number, wakes_waiters);
             }

@@ -160,7 +160,8 @@ impl SectionCache {
             Section { name: section::METADATA, log: None, version: metadata.version(), bytes };
         let chunks = Chunk::continued(&head, parts);
         sordini_log::cross_check!(
-            chunks.iter().flat_map(Chunk::bytes).eq(Chunk::of(&[metadata.section()]).bytes()),
+            chunks.iter().map(|chunk| &chunk.bytes()[..]).collect::<Vec<&[u8]>>().concat()[..]
+                == Chunk::of(&[metadata.section()]).bytes()[..],
             "the metadata have changed without invalidating their chunk"
         );
         chunks

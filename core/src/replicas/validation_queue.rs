@@ -207,6 +207,11 @@ impl ValidationQueue {
         Some((requester, batch, is_validated))
     }
 
+    /// Whether any log waits for journal capacity.
+    pub(crate) fn has_held(&self) -> bool {
+        !self.held.is_empty()
+    }
+
     /// Takes a log that has waited for journal capacity, if there is some now.
     pub(super) fn next_held(&mut self, storage: &Storage) -> Option<LogId> {
         self.held.pop_front_if(|_| storage.room() != Room::Full)
