@@ -138,6 +138,9 @@ impl MarkSet {
 
     /// The simulator's marks whose counts have changed.
     pub fn between(before: &Marks, after: &Marks) -> MarkSet {
+        if before == after {
+            return MarkSet(0);
+        }
         let changed = (0..MARKS.len()).filter(|n| before.0[*n] != after.0[*n]);
         MarkSet(changed.fold(0, |bits, n| bits | 1 << n))
     }

@@ -23,8 +23,7 @@ impl Digest {
         self.0 = mix(self.0, n);
     }
 
-    /// Adds bytes, and how many they are.
-    #[inline]
+    /// Adds bytes, and how many they are. Not inlined, since its callers may be less optimized.
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.number(bytes.len() as u64);
         let (blocks, rest) = bytes.as_chunks::<32>();

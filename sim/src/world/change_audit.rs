@@ -54,6 +54,11 @@ impl World {
         if known.life != machine.life {
             *known = Uncommitted { life: machine.life, ..Uncommitted::default() };
         }
+        let is_quiet = events.is_empty() && known.tail.is_empty() && known.own.is_empty();
+        if is_quiet && node.metadata().tail().len() == 0 {
+            audited.end = audited.end.max(end);
+            return Ok(());
+        }
         let before = std::mem::replace(&mut known.tail, changes(node));
         // A leader is the first to commit a record, and has had it for a turn.
         for (at, change) in before.iter().filter(|(at, _)| (audited.end..end).contains(at)) {

@@ -25,7 +25,9 @@ impl World {
     pub(super) fn take_source_ops(&mut self, id: u32) {
         let node = &mut self.nodes[id as usize];
         let process = (id, node.life);
-        self.guests.ops.extend(node.out.source.drain(..).map(|op| (process, op)));
+        if !node.out.source.is_empty() {
+            self.guests.ops.extend(node.out.source.drain(..).map(|op| (process, op)));
+        }
     }
 
     pub(crate) fn take_guests(&mut self) -> Guests {

@@ -181,6 +181,12 @@ impl Sink for TraceHasher<'_> {
         if self.used + bytes.len() > INK_BYTES {
             self.dry();
         }
+        // Most pieces are tags and small numbers.
+        if let [byte] = bytes {
+            self.drops[self.used] = *byte;
+            self.used += 1;
+            return;
+        }
         match self.drops.get_mut(self.used..self.used + bytes.len()) {
             Some(room) => {
                 room.copy_from_slice(bytes);
