@@ -77,7 +77,7 @@ def baseline(args: argparse.Namespace, runs: Runs, pool: ThreadPoolExecutor) -> 
     with tqdm(desc="baseline", total=total, unit_scale=True, disable=None) as bar:
         while used < total:
             first, step = args.seed + len(done), max(STEP, 2 * args.jobs)
-            count = min(step, args.runs - len(done)) if args.runs else step
+            count = args.runs or step
             for run in pool.map(runs.get, range(first, first + count)):
                 if run.check:
                     tqdm.write(f"seed {run.seed} fails without a mutant ({run.check}): skipped")

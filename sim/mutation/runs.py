@@ -2,7 +2,9 @@
 
 import json
 import os
+import resource
 import shutil
+import signal
 import subprocess
 import tempfile
 import threading
@@ -13,6 +15,8 @@ from instrument import PROGRAM
 
 # A mutant that allocates without end must not take the machine with it.
 LIMITED = ["sh", "-c", 'ulimit -c 0; ulimit -d 4000000; exec "$0" "$@"']
+# A mutant that only makes a run this many times slower is given up, and counts as not found.
+SLOWER_MAX = 20
 
 
 @dataclass
@@ -64,9 +68,14 @@ class Runs:
             process = subprocess.Popen(
                 LIMITED + command, env=os.environ | env, stdout=output, process_group=0
             )
+            if active:
+                seconds = int(SLOWER_MAX * (self.known[seed,].cpu_s + 0.5))
+                resource.prlimit(process.pid, resource.RLIMIT_CPU, (seconds, 2 * seconds))
             _, process.returncode, usage = os.wait4(process.pid, 0)
             output.seek(0)
-            crash = Run(seed, "an abnormal exit", usage.ru_utime + usage.ru_stime, self.build)
+            is_slow = os.WTERMSIG(process.returncode) == signal.SIGXCPU
+            check = None if is_slow else "an abnormal exit"
+            crash = Run(seed, check, usage.ru_utime + usage.ru_stime, self.build)
             run = Run(**json.loads(printed)) if (printed := output.read()) else crash
             run.active, run.generated = list(active), [*map(int, reached)]
             return run
