@@ -10,6 +10,7 @@ use crate::heap::{Nanos, SECOND};
 use crate::world::World;
 use sordini_core::base::balance::{Blocked, Goal, Obstacle};
 use sordini_core::metadata::NodeId;
+use sordini_log::{LogId, Room};
 
 impl Layout {
     /// Whether a node could take a replica from another, without crowding a rack.
@@ -61,11 +62,25 @@ impl World {
         let is_source = |id: u32| self.can_work(&self.nodes[id as usize]);
         let led = layout.partitions.iter().filter(|one| one.leader.is_some_and(is_source));
         let possible = led.filter(|one| layout.can_relieve(one) || offloaded.can_replace(one));
-        let names = Vec::from_iter(possible.map(|partition| &partition.name));
-        let own =
-            blocked.iter().filter(|b| matches!(b.obstacle, Corrupt | Outrun | Pinned | Stalled));
-        (names.len() as u64 > own.map(|one| one.count).sum::<u64>())
+        let possible = Vec::from_iter(possible);
+        let count = |obstacles: &[Obstacle]| -> u64 {
+            blocked.iter().filter(|b| obstacles.contains(&b.obstacle)).map(|b| b.count).sum()
+        };
+        // Between working nodes, no copy may stand still.
+        let stuck = possible.iter().filter(|one| self.has_broken_target(one.log)).count() as u64;
+        let names = Vec::from_iter(possible.iter().map(|partition| &partition.name));
+        (names.len() as u64 > count(&[Corrupt, Outrun, Pinned]) + count(&[Stalled]).min(stuck))
             .then(|| format!("{names:?} could leave a lost node or a full disk"))
+    }
+
+    /// Whether a partition is being moved to a node that cannot take records.
+    fn has_broken_target(&self, log: LogId) -> bool {
+        let Some(metadata) = self.informed_metadata() else { return false };
+        let own = metadata.topics().flat_map(|topic| &topic.partitions).filter(|p| p.log == log);
+        own.flat_map(|partition| partition.target.iter()).any(|id| {
+            let node = &self.nodes[id.0 as usize];
+            !(node.listening && self.can_work(node)) || node.shard.node().room() == Room::ReadOnly
+        })
     }
 
     /// The bytes of a node's closed segments that the object store has too.
