@@ -3,9 +3,10 @@
 //! 2: PRODUCER_FENCED. 3: flexible. 4: TRANSACTION_ABORTABLE (KIP-890).
 
 use super::transactions::{busy, code};
-use super::{Stop, wait_for_room};
+use super::{Stop, wait_as_coordinator};
 use crate::acl::{Kind, Operation};
 use crate::base::Call;
+use crate::metadata::internal::TRANSACTION_TOPIC;
 use crate::node::{Node, TurnContext};
 use crate::txn::Producer;
 use crate::waits::Served;
@@ -37,7 +38,7 @@ pub fn handle(
     if id.is_empty() {
         return Ok(Served::now(answer(ErrorCode::INVALID_REQUEST)));
     }
-    wait_for_room(node, ctx)?;
+    wait_as_coordinator(node, ctx, TRANSACTION_TOPIC, id)?;
     let partition =
         node.coordinators.offsets_partition(&node.replicas, &node.local, &request.group_id);
     let who = Producer { id: request.producer_id, epoch: request.producer_epoch };

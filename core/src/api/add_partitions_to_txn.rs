@@ -6,9 +6,10 @@
 //! All partitions of a request or none: if one is unknown, the others are not attempted.
 
 use super::transactions::{busy, code};
-use super::{Stop, wait_for_room};
+use super::{Stop, wait_as_coordinator, wait_for_room};
 use crate::acl::{Kind, Operation};
 use crate::base::{Call, Needs};
+use crate::metadata::internal::TRANSACTION_TOPIC;
 use crate::metadata::is_internal;
 use crate::node::{Node, TurnContext};
 use crate::txn::{Producer, Refusal};
@@ -33,7 +34,15 @@ pub fn handle(
     call: Call,
     request: AddPartitionsToTxnRequest,
 ) -> Result<Served, Stop> {
-    wait_for_room(node, ctx)?;
+    match call.version {
+        SEVERAL.. => wait_for_room(node, ctx)?,
+        _ => wait_as_coordinator(
+            node,
+            ctx,
+            TRANSACTION_TOPIC,
+            &request.v3_and_below_transactional_id,
+        )?,
+    }
     let several = call.version >= SEVERAL;
     if several && !node.rights(ctx).may_cluster(Operation::ClusterAction) {
         let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED.0;

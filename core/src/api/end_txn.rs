@@ -8,9 +8,10 @@
 
 use super::fetch::backup::PAUSE_MS_MAX;
 use super::transactions::{busy, code};
-use super::{Stop, wait_for_room};
+use super::{Stop, wait_as_coordinator};
 use crate::acl::{Kind, Operation};
 use crate::base::{Call, Need};
+use crate::metadata::internal::TRANSACTION_TOPIC;
 use crate::node::{Node, TurnContext};
 use crate::txn::{OWN_EPOCHS, Producer};
 use crate::waits::Served;
@@ -40,7 +41,7 @@ pub fn handle(
     if id.is_empty() {
         return Ok(Served::now(failed(ErrorCode::INVALID_REQUEST)));
     }
-    wait_for_room(node, ctx)?;
+    wait_as_coordinator(node, ctx, TRANSACTION_TOPIC, id)?;
     let who = Producer { id: request.producer_id, epoch: request.producer_epoch };
     // Only then it is given another id.
     if who.is_used_up() && !node.ensure_producer_id(ctx)? {

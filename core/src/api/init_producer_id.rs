@@ -8,9 +8,10 @@
 //! transaction is aborted first: the request waits for that.
 
 use super::transactions::{busy, code};
-use super::{Stop, wait_for_room};
+use super::{Stop, wait_as_coordinator, wait_for_room};
 use crate::acl::{Kind, Operation};
 use crate::base::{Call, Need, Needs};
+use crate::metadata::internal::TRANSACTION_TOPIC;
 use crate::node::{Node, TurnContext};
 use crate::txn::{Producer, Status};
 use crate::waits::Served;
@@ -31,7 +32,10 @@ pub fn handle(
     if let Some(code) = refused(node, ctx, &request) {
         return Ok(Served::now(failed(code)));
     }
-    wait_for_room(node, ctx)?;
+    match &request.transactional_id {
+        Some(id) => wait_as_coordinator(node, ctx, TRANSACTION_TOPIC, id)?,
+        None => wait_for_room(node, ctx)?,
+    }
     if !node.ensure_producer_id(ctx)? {
         return Ok(Served::now(failed(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)));
     }

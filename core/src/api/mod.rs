@@ -92,7 +92,8 @@ use crate::base::{Call, RequestId};
 use bytes::Bytes;
 use row::apis;
 use serve::{
-    administered, changed, changed_in_time, decoded, distinct, due, everywhere, wait_for_room,
+    administered, changed, changed_in_time, decoded, distinct, due, everywhere,
+    wait_as_coordinator, wait_for_room,
 };
 use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::message::Message;

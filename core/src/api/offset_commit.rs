@@ -10,10 +10,11 @@
 //! (OFFSET_METADATA_TOO_LARGE). On a full disk nothing is committed (COORDINATOR_NOT_AVAILABLE):
 //! clients try again.
 
-use super::{Stop, wait_for_room};
+use super::{Stop, wait_as_coordinator};
 use crate::acl::{Kind, Operation};
 use crate::base::{Call, Needs};
 use crate::group::offsets::{Commit, Committer};
+use crate::metadata::internal::OFFSETS_TOPIC;
 use crate::metadata::{Topic, TopicId};
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
@@ -36,7 +37,7 @@ pub fn handle(
     call: Call,
     request: OffsetCommitRequest,
 ) -> Result<Served, Stop> {
-    wait_for_room(node, ctx)?;
+    wait_as_coordinator(node, ctx, OFFSETS_TOPIC, &request.group_id)?;
     let mut answer = OffsetCommitResponse::default();
     let mut commits = Vec::new();
     let rights = node.rights(ctx);

@@ -2,6 +2,7 @@
 
 use crate::base::{Call, Need, Needs, Scarce, Stop};
 use crate::metadata::draft::Admin;
+use crate::metadata::internal::partition_of;
 use crate::node::{Node, TurnContext};
 use crate::response::Response;
 use crate::waits::Served;
@@ -104,6 +105,22 @@ pub(super) fn due(ctx: &TurnContext<'_>, timeout_ms: i32) -> Mono {
 
 /// The shortest timeout, ms. Clients expect Kafka's page cache, but a response here needs a sync.
 const TIMEOUT_MS_MIN: u64 = 100;
+
+/// [`wait_for_room`] for the coordinator of `key`. Any other node redirects the client at once: its
+/// stalled disk may be why the coordinator has moved.
+pub(super) fn wait_as_coordinator(
+    node: &Node,
+    ctx: &TurnContext<'_>,
+    topic: &str,
+    key: &str,
+) -> Result<(), Stop> {
+    let Err(wait) = wait_for_room(node, ctx) else { return Ok(()) };
+    let is_elsewhere = node.metadata().topic(topic).is_some_and(|topic| {
+        let index = partition_of(key, topic.partitions.len()) as usize;
+        !node.replicas.partitions.leads(topic.partitions[index].log)
+    });
+    if is_elsewhere && node.local.is_clustered() { Ok(()) } else { Err(wait) }
+}
 
 /// Delays a small write while the journal is full, but only briefly: exceeding the capacity by so
 /// little is better than never responding.

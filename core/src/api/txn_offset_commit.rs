@@ -9,12 +9,13 @@
 
 use super::offset_commit::{check, named_topics};
 use super::transactions::{Knows, join};
-use super::{Stop, wait_for_room};
+use super::{Stop, wait_as_coordinator};
 use crate::acl::{Kind, Operation};
 use crate::base::{Call, Needs};
 use crate::group::Refusal;
 use crate::group::offsets::{Commit, Committer};
 use crate::metadata::TopicId;
+use crate::metadata::internal::OFFSETS_TOPIC;
 use crate::node::{Node, TurnContext};
 use crate::txn::Producer;
 use crate::waits::Served;
@@ -35,7 +36,7 @@ pub fn handle(
     call: Call,
     request: TxnOffsetCommitRequest,
 ) -> Result<Served, Stop> {
-    wait_for_room(node, ctx)?;
+    wait_as_coordinator(node, ctx, OFFSETS_TOPIC, &request.group_id)?;
     let mut commits = Vec::new();
     let mut topics = Vec::new();
     let rights = node.rights(ctx);

@@ -8,6 +8,7 @@ use sordini_wire::message::create_topics::{
     CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
 };
 use sordini_wire::message::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse};
+use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use sordini_wire::message::produce::ProduceResponse;
@@ -270,4 +271,31 @@ fn metadata_keeps_the_last_epoch_of_a_partition_without_a_leader() {
     let response: MetadataResponse = trio.ask(preferred, &everything(), 12);
     let partition = &response.topics[0].partitions[0];
     assert_eq!((partition.leader_id, partition.leader_epoch), (-1, epoch));
+}
+
+#[test]
+fn a_full_journal_does_not_delay_the_redirect_to_another_coordinator() {
+    let mut trio = Trio::default();
+    trio.settings = vec![("transaction.state.log.num.partitions", "3")];
+    trio.start(&[0, 1, 2]);
+    trio.create(0, "t", 3);
+    let full = trio.leader().expect("a leader");
+    let id = ["a", "b", "c", "d", "e", "f"].into_iter().find(|id| {
+        let find = FindCoordinatorRequest { key: (*id).into(), key_type: 1, ..Default::default() };
+        let found: FindCoordinatorResponse = trio.ask(0, &find, 3);
+        found.error_code == 0 && found.node_id != full as i32
+    });
+    trio.stuck[full] = true;
+    for _ in 0..600 {
+        trio.send(full, encode(&produce("t", &[0; 4000], -1, 30_000), 12));
+    }
+    trio.run(500);
+    assert_eq!(trio.node(full).expect("it runs").room(), sordini_log::Room::Full);
+    let transactional_id = id.expect("another node coordinates one").into();
+    let conn =
+        trio.send(full, encode(&EndTxnRequest { transactional_id, ..Default::default() }, 3));
+    trio.run(200);
+    assert!(trio.has_responded(conn));
+    let response: EndTxnResponse = trio.response(conn, 3);
+    assert_eq!(response.error_code, ErrorCode::NOT_COORDINATOR.0);
 }
