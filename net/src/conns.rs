@@ -28,6 +28,9 @@ use std::time::{Duration, Instant};
 
 /// Bytes that one turn reads at the most.
 const TURN_BYTES_MAX: usize = 4 << 20;
+/// The same for clients. Their writes begin when the turn ends, so after a round of responses the
+/// disk would be idle until all the next requests had been read and validated.
+const CLIENT_TURN_BYTES_MAX: usize = 256 << 10;
 /// How long a word to the machine about bytes written may wait for company, if nothing waits for it.
 const SENT_DELAY: Duration = Duration::from_millis(5);
 /// Bytes written to one connection that the machine hears of at once.
@@ -145,8 +148,8 @@ impl Conns {
                 }
             }
             // Also if the disk and the workers have filled the turn: heartbeats must be read.
-            self.look_at(Rank::Peer, self.options.turn_events_max);
-            self.look_at(Rank::Client, events_max);
+            self.look_at(Rank::Peer, self.options.turn_events_max, TURN_BYTES_MAX);
+            self.look_at(Rank::Client, events_max, CLIENT_TURN_BYTES_MAX);
         }
         let began = (self.line.len(Rank::Handshake) > 0).then(Instant::now);
         for _ in 0..self.line.len(Rank::Handshake) {
@@ -167,11 +170,11 @@ impl Conns {
 
     /// Looks at each connection of a rank at most once: the machine decides about the next read
     /// when it has seen this one. The first is always looked at, so that no rank starves.
-    fn look_at(&mut self, rank: Rank, events_max: usize) {
+    fn look_at(&mut self, rank: Rank, events_max: usize, bytes_max: usize) {
         let mut bytes = 0;
         for _ in 0..self.line.len(rank).min(events_max.max(1)) {
             bytes += self.line.pop(rank).map_or(0, |id| self.look(id));
-            let is_full = bytes >= TURN_BYTES_MAX || self.reports.events.len() >= events_max;
+            let is_full = bytes >= bytes_max || self.reports.events.len() >= events_max;
             if is_full || !self.window.is_open() {
                 break;
             }

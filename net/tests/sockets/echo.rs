@@ -34,6 +34,9 @@ pub struct Seen {
     pub bytes: usize,
     /// Most bytes that any event carried.
     pub piece_max: usize,
+    /// Bytes that came before this turn, and the most that came in one.
+    pub earlier_bytes: usize,
+    pub turn_bytes_max: usize,
     /// Frames whose pieces lay apart, and all frames of more than 32 KiB.
     pub copied: usize,
     pub large: usize,
@@ -241,6 +244,9 @@ impl Machine for Echo {
     }
 
     fn flush(&mut self, _: Now, out: &mut Outbox) {
+        let mut seen = self.seen.lock().unwrap();
+        seen.turn_bytes_max = seen.turn_bytes_max.max(seen.bytes - seen.earlier_bytes);
+        seen.earlier_bytes = seen.bytes;
         if self.stopping && self.conns.values().all(|c| c.held.is_empty()) {
             out.facts.push(Fact::Drained);
         }

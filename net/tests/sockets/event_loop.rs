@@ -324,6 +324,21 @@ fn only_a_connection_that_is_alone_makes_the_loop_idle(mode: Mode) {
     }
 }
 
+#[test]
+fn bulk_requests_that_arrive_together_take_several_turns() {
+    let broker = Broker::start(Options { signals: false, ..Options::default() });
+    let mut streams: Vec<_> = (0..64).map(|_| broker.connect()).collect();
+    broker.wait("all connections", |seen| seen.opened == 64);
+    let sent = frame(&pattern(16_000, 1));
+    // The machine needs this lock, so the requests pile up.
+    let paused = broker.seen.lock().unwrap();
+    streams.iter_mut().for_each(|stream| stream.write_all(&sent).unwrap());
+    drop(paused);
+    streams.iter_mut().for_each(|stream| expect(stream, &sent));
+    let most = broker.seen.lock().unwrap().turn_bytes_max;
+    assert!((1..(256 << 10) + sent.len()).contains(&most), "a turn read {most} bytes");
+}
+
 in_both_modes!(
     frames_of_all_lengths_come_back_whole_in_pieces_of_any_size,
     large_frames_arrive_in_one_allocation,
