@@ -16,6 +16,8 @@ use sordini_log::Mono;
 
 /// Longer than the client's 500 ms before a retry, and its second between two lookups.
 const OVERDUE_MS: u64 = 1500;
+/// How long a woken producer may need this node for its lookup.
+const LOOKUP_MS: u64 = 300;
 
 #[derive(Clone, Copy, Debug)]
 struct Entry {
@@ -30,6 +32,10 @@ pub(crate) struct AwaitedOffsets {
     entries: BTreeMap<ConnId, Entry>,
     producers: BTreeMap<i64, ConnId>,
     timers: BTreeSet<(Mono, ConnId)>,
+    /// When the producer that was woken last has had the time for its lookup.
+    lookups_end: Mono,
+    /// When a shutdown stops waiting for producers.
+    stop_at: Option<Mono>,
 }
 
 impl AwaitedOffsets {
@@ -69,7 +75,15 @@ impl AwaitedOffsets {
         self.deadline().filter(|due| *due <= now)?;
         let (_, conn) = self.timers.pop_first()?;
         self.entries.get_mut(&conn).expect("it has a timer").due = None;
+        self.lookups_end = now.after_ms(LOOKUP_MS);
         Some(conn)
+    }
+
+    /// Whether a node that has transferred its leaderships may close its connections. A hung
+    /// producer that loses all of them at once has no broker for its lookup, and does not retry.
+    pub fn allows_stop(&mut self, now: Mono) -> bool {
+        let stop_at = *self.stop_at.get_or_insert(now.after_ms(OVERDUE_MS + LOOKUP_MS));
+        stop_at <= now || self.entries.is_empty() && self.lookups_end <= now
     }
 
     pub fn deadline(&self) -> Option<Mono> {
@@ -79,5 +93,25 @@ impl AwaitedOffsets {
     pub fn invariants(&self) {
         let timed = self.entries.values().filter(|entry| entry.due.is_some()).count();
         assert_eq!((self.producers.len(), self.timers.len()), (self.entries.len(), timed));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shutdown_waits_for_the_lookup_of_a_hung_producer_but_not_for_ever() {
+        let (mut awaited, conn, at) =
+            (AwaitedOffsets::default(), ConnId(1), |ms| Mono(0).after_ms(ms));
+        assert!(awaited.clone().allows_stop(at(0)));
+        awaited.expect(conn, 7);
+        awaited.on_response(at(0), conn);
+        assert!(!awaited.allows_stop(at(1000)));
+        assert_eq!(awaited.next_overdue(at(1500)), Some(conn));
+        awaited.forget(conn);
+        assert_eq!([1799, 1800].map(|ms| awaited.allows_stop(at(ms))), [false, true]);
+        awaited.expect(conn, 7);
+        assert_eq!([2799, 2800].map(|ms| awaited.allows_stop(at(ms))), [false, true]);
     }
 }

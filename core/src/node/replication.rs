@@ -319,7 +319,10 @@ impl Node {
         }
         let Replicas { transfers, partitions, health, .. } = &self.replicas;
         let successors = Successors { partitions, peers: &self.peers, health };
-        if self.local.stage == Stage::Serving && transfers.has_handed_over(successors, now) {
+        if self.local.stage == Stage::Serving
+            && transfers.has_handed_over(successors, now)
+            && self.coordinators.awaited_offsets.allows_stop(now)
+        {
             self.drain(ctx);
         }
     }
