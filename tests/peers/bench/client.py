@@ -110,8 +110,12 @@ def produce(
 ) -> Sample:
     """A load on a new topic: at a fixed rate of requests, or else as fast as it is answered."""
     words = [*load.arguments(), *([f"--rate={rate}"] if rate else [])]
-    with topic(run, cluster, load.partitions, *settings) as name:
-        meter = Meter(cluster)
-        sample = metered(run, meter, bench(run, cluster, name, seconds, *words, tls=tls), seconds)
-        written = meter.written_per_byte(run, sample.raw["total_bytes"])
-    return Sample(sample.values | written, sample.raw)
+
+    def take() -> Sample:
+        with topic(run, cluster, load.partitions, *settings) as name:
+            meter, line = Meter(cluster), bench(run, cluster, name, seconds, *words, tls=tls)
+            sample = metered(run, meter, line, seconds)
+            written = meter.written_per_byte(run, sample.raw["total_bytes"])
+        return Sample(sample.values | written, sample.raw)
+
+    return cluster.repeats.measure(take)

@@ -17,6 +17,7 @@ import brokers
 from . import proc, volume
 from .children import spawn
 from .errors import BenchError
+from .flatness import Repeats
 
 HOST = "127.0.0.1"
 START_SECONDS = 180.0
@@ -59,6 +60,7 @@ class Cluster(ABC):
         self.ports = {n + 1: Ports(free_port(), free_port(), free_port()) for n in range(nodes)}
         self.directory = parent / f"{name}-{nodes}-{self.ports[1].plain}".replace(" ", "-").lower()
         self.processes: dict[int, subprocess.Popen[str]] = {}
+        self.repeats = Repeats()
 
     @abstractmethod
     def settings(self, node: int) -> dict[str, str]:

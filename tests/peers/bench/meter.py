@@ -61,10 +61,13 @@ class Meter:
 
     def written_per_byte(self, run: Run, produced: int) -> dict[str, float]:
         """Per replica. What the broker or the page cache writes after the load counts too."""
+        os.sync()
+        seconds = time.monotonic() - self.before["seconds"]
         run.settle(self.cluster)
         os.sync()
         written = self.written() - self.written_before
         return {
+            "stored_per_second": produced / seconds,
             "written_per_byte": written / produced / self.cluster.nodes,
             "others_written": (proc.others_written() - self.others_before) / max(1, written),
         }

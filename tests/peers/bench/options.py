@@ -145,7 +145,7 @@ def parse() -> Options:
     add("--seconds", type=positive, default=FULL_SECONDS, help=text)
     text = "repeat each measurement, and report medians with their range (default: 3)"
     add("--rounds", type=count, default=3, metavar="N", help=text)
-    text = "limit of Kafka's warm-up, per node; TLS has a second, shorter one (default: 180)"
+    text = "limit of Kafka's warm-up, per node; TLS and repeats have shorter ones (default: 180)"
     add("--warm-up", type=whole, default=180, metavar="SECONDS", help=text)
     text = "retention.bytes of each partition, in MiB (default: 256)"
     add("--retention-mib", type=count, default=256, metavar="N", help=text)

@@ -84,7 +84,7 @@ def shared_steps(options: Options, nodes: int) -> list[Step]:
     for load in chosen if "loads" in only else []:
         probe = loads.LIMITS * loads.bare_seconds(options) + 1
         probe += loads.append_seconds(options) if load in (MEDIUM, LARGE) else 0
-        seconds = turns(options, options.load_seconds(load) + probe, brokers) + probe
+        seconds = turns(options, options.load_seconds(load), brokers) + probe * (options.rounds + 1)
         steps.append(Step(f"loads: {load.title}", seconds, partial(loads.plaintext, load)))
     if "synced" in only:
         seconds = turns(options, loads.synced_seconds(options), 1)
@@ -96,7 +96,8 @@ def shared_steps(options: Options, nodes: int) -> list[Step]:
         seconds = turns(options, loads.compressed_seconds(options), brokers)
         steps.append(Step("compressed", seconds, loads.compressed))
     if "rates" in only:
-        seconds = turns(options, rates.seconds(options), brokers * rates.EXPECTED[nodes])
+        count = brokers * rates.EXPECTED[nodes] + rates.EXPECTED_SYNCING * ("synced" in only)
+        seconds = turns(options, rates.seconds(options), count)
         steps.append(Step("rates", seconds, rates.measure))
     if "cold" in only and nodes == 1:
         seconds = turns(options, cold.seconds(options) + 5, 2 * brokers)

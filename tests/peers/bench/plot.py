@@ -1,5 +1,6 @@
 """The plots of latency: against the offered load, and over time."""
 
+import math
 import statistics
 from pathlib import Path
 
@@ -73,7 +74,8 @@ def over_time(results: Results, file: Path) -> None:
         for one in (one for one in shown if (one.nodes, one.case) == (nodes, case)):
             broker = KAFKA_SYNCING if one.part == "synced" else one.broker
             seconds = [window["until_seconds"] for window in one.raw["course"]]
-            p99 = [window["latency_p99_us"] / 1e3 for window in one.raw["course"]]
+            # A window without a response is a gap, not a latency of 0.
+            p99 = [window["latency_p99_us"] / 1e3 or math.nan for window in one.raw["course"]]
             axes.plot(seconds, p99, color=COLOURS[broker], label=broker)
     save(figure, results, "Produce latency over time", file)
 

@@ -46,6 +46,7 @@ P50, P99, P999 = (Column(name, f"{name}_us", duration) for name in ("p50", "p99"
 CPU, CORES = Column("CPU per request", "cpu_us", duration), Column("cores", "cores", number)
 PEAK = Column("peak memory", "peak_bytes", memory)
 WRITTEN = Column("written per byte", "written_per_byte", number)
+STORED = Column("MB/s until on disk", "stored_per_second", megabytes)
 CHECKPOINTS = Column("checkpoints", "checkpoints", whole)
 LOAD = [REQUESTS, BYTES, P50, P99, CPU, CORES, PEAK, WRITTEN]
 FIXED = f"{SMALL.title} at {BACKGROUND_RATE:,} requests/s"
@@ -63,13 +64,14 @@ SECTIONS = [
         "Sustained loads",
         "Each connection sends its next request when the last is answered. CPU and resident memory"
         " are sums over the nodes. Bytes written to the disk are per byte produced and per replica;"
-        " below 1, retention deleted data before it was written.",
-        [*LOAD, CHECKPOINTS, Column("of the bare writer", "of_bare", percent)],
+        " below 1, retention deleted data before it was written. A short load can fit into the"
+        " page cache, so the last column includes the time to write that back.",
+        [*LOAD, CHECKPOINTS, Column("of the bare writer", "of_bare", percent), STORED],
     ),
     Section(
         BARE,
         "Bare hardware",
-        "Medians of measurements before, between and after the brokers' turns. The writer syncs"
+        "Medians of measurements before, between and after the rounds. The writer syncs"
         " each MiB for the two large loads, and otherwise one request of every connection at once."
         " It overwrites one file of 128 MiB for less than a second, so it creates and deletes none."
         " Three nodes that share a disk are compared with a third of its rate. The appending"
@@ -85,7 +87,8 @@ SECTIONS = [
     Section(
         "synced",
         "Kafka with a sync for each request",
-        "The sustained loads on topics with `flush.messages=1`.",
+        "The sustained loads on topics with `flush.messages=1`. Kafka advises replication instead."
+        " It syncs each partition by itself, and waits for all in-sync replicas, not a majority.",
         LOAD,
     ),
     Section(
@@ -220,7 +223,8 @@ SECTIONS = [
     Section(
         "warm-up",
         "Kafka's warm-up",
-        "It ends when the rate is flat and the JIT compilers are nearly idle, or at its limit.",
+        "It ends when the rate is flat and the JIT compilers are nearly idle, or at its limit."
+        " A later load that makes them busy again is repeated.",
         [
             Column("seconds", "seconds", whole),
             Column("flat", "is_flat", lambda is_flat: "yes" if is_flat else "no"),

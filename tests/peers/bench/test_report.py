@@ -6,7 +6,7 @@ from pathlib import Path
 
 from . import tables, targets, tool_output
 from .errors import BenchError
-from .flatness import is_flat
+from .flatness import Repeats, is_flat
 from .paced.figures import Waits, figures
 from .results import (
     BARE,
@@ -46,6 +46,15 @@ class FlatnessTest(unittest.TestCase):
 
     def test_too_few_windows_are_not(self) -> None:
         self.assertFalse(is_flat([100] * 5, [0] * 5))
+
+    def test_a_turn_with_busy_compilers_is_repeated_within_limits(self) -> None:
+        def kept(seconds: float, *cores: float) -> float:
+            samples = (Sample({"compiler_cores": one}) for one in cores)
+            return Repeats(seconds).measure(lambda: next(samples)).values["compiler_cores"]
+
+        self.assertEqual(kept(1e9, 0.5, 0.05, 0), 0.05)
+        self.assertEqual(kept(1e9, 0.5, 0.4, 0.3, 0), 0.3)
+        self.assertEqual(kept(0, 0.5, 0), 0.5)
 
 
 class ReportTest(unittest.TestCase):

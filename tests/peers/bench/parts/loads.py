@@ -1,4 +1,4 @@
-"""The four loads, with the bare hardware measured before, between and after the brokers."""
+"""The four loads, with the bare hardware measured before, between and after the rounds."""
 
 import json
 from collections.abc import Sequence
@@ -52,9 +52,12 @@ def plaintext(load: Load, run: Run, clusters: Sequence[Cluster]) -> None:
         return length.measure(take) if load == SMALL else take(length.seconds)
 
     run.measure(hardware, partial(bare, run, load))
-    for cluster in run.order(clusters):
+    if load == SMALL:
+        run.turns = 0  # Sordini goes first, since it decides the length
+    for turn, cluster in enumerate(run.order(clusters), 1):
         run.turn("loads", load.title, cluster, produce)
-        run.measure(hardware, partial(bare, run, load))
+        if turn % len(clusters) == 0:
+            run.measure(hardware, partial(bare, run, load))
 
 
 def synced_seconds(options: Options) -> float:

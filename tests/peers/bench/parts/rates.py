@@ -19,6 +19,7 @@ FIRST_RATE = {1: 500, 3: 250}  # requests per second, by the number of nodes
 KEEPS_UP = 0.85
 # How many rates the plan expects.
 EXPECTED = {1: 10, 3: 9}
+EXPECTED_SYNCING = 4
 
 
 def seconds(options: Options) -> float:

@@ -16,6 +16,7 @@ from ..workloads import COMPRESSED, LARGE, MEDIUM, PARTITIONS, SINGLE, SMALL, SY
 # The other loads come first, so that the JIT does not specialize the code for one of them.
 FIRST = (LARGE, MEDIUM, SINGLE)
 LEAD_IN = 0.2  # seconds before each window, for its new connections
+REPEATS_SHARE = 0.5  # of the limit, in addition to it
 
 
 def window(options: Options) -> float:
@@ -43,6 +44,8 @@ def warm_kafka(run: Run, tls: bool, cluster: Cluster) -> Sample:
             if time.monotonic() < deadline:
                 words = load.arguments()
                 run.execute(client.bench(run, cluster, topic, seconds, *words, tls=tls, lead_in=0))
+        # On a slow disk, the deletion would otherwise race with the syncs of rolled segments.
+        run.settle(cluster)
     if "synced" in run.options.only and not tls and time.monotonic() < deadline:
         with kafka.compiling_first(cluster):
             client.produce(run, cluster, SMALL, seconds, settings=[SYNCING])
@@ -53,6 +56,9 @@ def warm_kafka(run: Run, tls: bool, cluster: Cluster) -> Sample:
             values = client.metered(run, Meter(cluster), command, seconds).values
             rates.append(values["requests_per_second"])
             compiler_cores.append(values["compiler_cores"])
+        run.settle(cluster)
+    if is_flat(rates, compiler_cores):
+        cluster.repeats.seconds += REPEATS_SHARE * limit(run.options, cluster.nodes, tls)
     values = {"seconds": time.monotonic() - since, "is_flat": is_flat(rates, compiler_cores)}
     return Sample(values, {"requests_per_second": rates, "compiler_cores": compiler_cores})
 
