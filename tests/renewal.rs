@@ -111,42 +111,6 @@ fn a_cluster_takes_a_new_ca_and_new_secrets_and_keeps_them_when_the_next_are_bro
 }
 
 #[test]
-fn the_peer_port_keeps_its_certificate_until_it_trusts_the_new_one() {
-    let scratch = scratch();
-    let (dir, layout, ports) = (scratch.path(), Layout::new(2), [(); 2].map(|()| reserve()));
-    ["old", "new"].into_iter().for_each(|version| make_secret(dir, version));
-    mount(dir, "old");
-    let start = |id: usize| {
-        let keystore = path(dir, ["secret/broker.pem", "old/broker.pem"][id - 1]);
-        let keys = format!(
-            "security.inter.broker.protocol=SSL\nssl.keystore.location={keystore}\n\
-             ssl.truststore.location={}\n",
-            path(dir, "old/authority.pem")
-        );
-        let config = path(dir, &format!("{id}.properties"));
-        fs::write(&config, keys).expect("written");
-        let args = ["--config", &config, "--http", &ports[id - 1].to_string()];
-        layout.start(id, &dir.join(id.to_string()), &args)
-    };
-    let [one, two] = together([1, 2], start);
-    let has_failures = |count: usize| {
-        let metrics = http::ask(one.http.expect("it has the port"), "GET /metrics", "", "").1;
-        metrics.contains(&format!("sordini_reload_failures {count}\n"))
-    };
-    mount(dir, "new");
-    until("the refusal", || has_failures(1));
-    two.kill();
-    let _two = start(2);
-    let out =
-        sordini(["topic", "create", "t", "--replicas", "2", "--broker", &layout.listen(2)], "");
-    assert!(out.status.success(), "{out:?}");
-
-    let both = ["old", "new"].map(|ca| fs::read(dir.join(ca).join("authority.pem")).expect("a CA"));
-    fs::write(dir.join("old/authority.pem"), both.concat()).expect("written");
-    until("the renewal", || has_failures(0));
-}
-
-#[test]
 fn the_jaas_file_is_watched_and_sighup_rereads_the_configuration() {
     let scratch = scratch();
     let dir = scratch.path();

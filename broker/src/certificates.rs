@@ -12,7 +12,7 @@ use sordini_core::seam::ListenerId;
 use sordini_net::{ClientTls, ServerTls};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -60,9 +60,6 @@ struct Certificate {
     client: Mutex<Option<Arc<ClientConfig>>>,
     /// Expiry, in seconds since the Unix epoch.
     until: AtomicI64,
-    /// Whether the peer port's truststore accepts its own certificate. One that lists only the
-    /// other nodes says nothing about a renewal.
-    trusts_itself: AtomicBool,
 }
 
 impl Certificates {
@@ -94,10 +91,6 @@ impl Certificates {
             Ok(Certificate {
                 id,
                 listener: listener.to_owned(),
-                trusts_itself: of_peers
-                    .as_ref()
-                    .is_some_and(|peers| verify_own(&given, peers).is_ok())
-                    .into(),
                 given: Mutex::new(given),
                 of_peers,
                 tls: ServerTls::new(config),
@@ -252,10 +245,6 @@ fn load(
     }
 }
 
-fn verify_own(given: &BTreeMap<String, String>, peers: &PeerTls) -> Result<()> {
-    tls::verify_own(&|key: &str| setting(given, PEERS, Some(peers), key))
-}
-
 /// The value of a TLS key for a listener or the peer port.
 fn setting<'a>(
     given: &'a BTreeMap<String, String>,
@@ -290,13 +279,14 @@ impl Certificate {
         let (ServerSettings { config, until }, client) = load(&given, listener, of_peers)?;
         let days = days_until(until);
         ensure!(days >= 0 || self.days_left() < 0, "the new certificate has expired");
-        match of_peers.map(|peers| verify_own(&given, peers)) {
-            Some(Ok(())) => self.trusts_itself.store(true, Ordering::Relaxed),
-            Some(Err(why)) if self.trusts_itself.load(Ordering::Relaxed) => anyhow::bail!(
-                "peers with this node's truststore would reject it: {why:#}. Trust a new CA on \
-                 every node before using it, and remove the old one last"
-            ),
-            _ => {}
+        // No refusal, since the peers' truststores may differ from this node's.
+        if of_peers.is_some()
+            && let Err(why) = tls::verify_own(&|key: &str| setting(&given, listener, of_peers, key))
+        {
+            tracing::warn!(
+                "{listener}: peers with this node's truststore will reject it at the next \
+                 reconnect: {why:#}. Have every node trust the new one, or restore the old one"
+            );
         }
         self.tls.renew(config);
         *self.given.lock().unwrap_or_else(PoisonError::into_inner) = given;

@@ -77,6 +77,17 @@ fn a_trusted_certificate_that_is_no_ca_cannot_issue_others() {
     }
 }
 
+#[test]
+fn a_node_can_tell_whether_its_own_truststore_accepts_it_as_a_peer() {
+    let lab = Lab::new("issue other other other $CA; issue foreign kafka other $HOST");
+    let verify = |name: &str| {
+        let keys = format!("keystore.location={name}.pem truststore.location=ca.crt");
+        lab.with(&keys, tls::verify_own)
+    };
+    assert_eq!(verify("good"), Ok(()));
+    assert!(verify("foreign").unwrap_err().contains("is not trusted; add it or its CA"));
+}
+
 #[derive(Debug)]
 struct InDays(i64);
 
