@@ -52,11 +52,7 @@ impl World {
         let is_able = |node: &Node| {
             let core = node.shard.node();
             core.partitions().get(&log).is_some_and(|partition| {
-                // A mirror keeps the last segment of a copy, to compare it with the source.
-                let is_kept = core.metadata().mirrors().is_copy(partition.topic)
-                    && oldest_end(node, log) == Some(partition.end());
                 partition.has_claimed()
-                    && !is_kept
                     && partition.config.uploads()
                     && partition.last_stable_offset() == partition.end()
                     && core.storage().faulty(log).iter().next().is_none()

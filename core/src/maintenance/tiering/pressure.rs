@@ -19,8 +19,8 @@ use sordini_raft::NodeId;
 const PASS_MS: u64 = 500;
 /// Pressure begins a tenth of the disk before writes could stop, but at most so many bytes.
 const HEADROOM_BYTES_MAX: u64 = 1 << 30;
-/// A smaller active segment goes only once in a task interval. A disk may be full of other data,
-/// and each pass would then make a chunk of every partition.
+/// A smaller active segment is uploaded only once in a task interval. A disk may be full of other
+/// data, and each pass would then make a chunk of every partition.
 const ROLL_BYTES_MIN: u64 = 1 << 20;
 /// A request of the controller takes one in so many of a log's segments.
 const REQUEST_DIVISOR: usize = 10;
@@ -121,19 +121,21 @@ impl Tiering {
         let (partition, segments) = (replicas.partition(log), replicas.storage().segments(log));
         let Some(&oldest) = segments.iter().find(|s| s.next > partition.start()) else { return };
         let is_active = oldest.next == partition.end();
-        if is_active && oldest.bytes < ROLL_BYTES_MIN && !self.pressure.takes_small {
-            return;
-        }
         let manifest = replicas.metadata.manifest(partition.place());
         let may_offload = partition.has_claimed() && self.owns_store(replicas, cx.now());
         let uploaded = manifest.filter(|_| may_offload).map(|manifest| manifest.end);
         let stable = partition.last_stable_offset();
+        let is_uploaded = uploaded.is_some_and(|end| oldest.next <= end.min(stable));
+        let is_small = is_active && oldest.bytes < ROLL_BYTES_MIN;
+        if is_small && !is_uploaded && !self.pressure.takes_small {
+            return;
+        }
         // Followers too: each replica has its own segments, and deletes only whole ones.
         if is_active {
             replicas.store.end_segment(log);
         }
         let Some(uploaded) = uploaded else { return };
-        if oldest.next <= uploaded.min(stable) {
+        if is_uploaded {
             let Some(start) = self.recheck(replicas, cx, log, oldest.next, true) else { return };
             let what = "a replica's disk is nearly full, so uploaded segments are deleted before \
                         their local retention is over. Their records stay readable. Enlarge the \
