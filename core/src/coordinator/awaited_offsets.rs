@@ -18,12 +18,15 @@ use sordini_log::Mono;
 const OVERDUE_MS: u64 = 1500;
 /// How long a woken producer may need this node for its lookup.
 const LOOKUP_MS: u64 = 300;
+/// A link that keeps failing postpones a timer by no more than this.
+const POSTPONED_MS_MAX: u64 = 5000;
 
 #[derive(Clone, Copy, Debug)]
 struct Entry {
     producer_id: i64,
     /// `None` until AddOffsetsToTxn has its response.
     due: Option<Mono>,
+    postponed_ms: u64,
 }
 
 /// The connections whose producer is about to send TxnOffsetCommit.
@@ -43,7 +46,7 @@ impl AwaitedOffsets {
     pub fn expect(&mut self, conn: ConnId, producer_id: i64) {
         self.forget(conn);
         self.arrived(producer_id);
-        self.entries.insert(conn, Entry { producer_id, due: None });
+        self.entries.insert(conn, Entry { producer_id, due: None, postponed_ms: 0 });
         self.producers.insert(producer_id, conn);
     }
 
@@ -51,6 +54,18 @@ impl AwaitedOffsets {
     pub fn on_response(&mut self, now: Mono, conn: ConnId) {
         if let Some(Entry { due: due @ None, .. }) = self.entries.get_mut(&conn) {
             self.timers.insert((*due.insert(now.after_ms(OVERDUE_MS)), conn));
+        }
+    }
+
+    /// A peer has disconnected. If it has stopped, clients spend this second's lookup on that, and
+    /// would not react to another closed connection.
+    pub fn postpone(&mut self, now: Mono) {
+        let later = now.after_ms(OVERDUE_MS);
+        for &(due, conn) in std::mem::take(&mut self.timers).iter() {
+            let entry = self.entries.get_mut(&conn).expect("it has a timer");
+            entry.postponed_ms += later.ms_since(due);
+            let due = if entry.postponed_ms <= POSTPONED_MS_MAX { later } else { due };
+            self.timers.insert((*entry.due.insert(due), conn));
         }
     }
 
@@ -63,7 +78,7 @@ impl AwaitedOffsets {
 
     /// A connection has closed, or its producer has gone on.
     pub fn forget(&mut self, conn: ConnId) {
-        let Some(Entry { producer_id, due }) = self.entries.remove(&conn) else { return };
+        let Some(Entry { producer_id, due, .. }) = self.entries.remove(&conn) else { return };
         self.producers.remove(&producer_id);
         if let Some(due) = due {
             self.timers.remove(&(due, conn));
@@ -99,6 +114,19 @@ impl AwaitedOffsets {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_peer_that_disconnects_postpones_the_wake_up_but_not_for_ever() {
+        let (mut awaited, at) = (AwaitedOffsets::default(), |ms| Mono(0).after_ms(ms));
+        awaited.expect(ConnId(1), 7);
+        awaited.on_response(at(0), ConnId(1));
+        awaited.postpone(at(1000));
+        assert_eq!(awaited.deadline(), Some(at(2500)));
+        (2..7).for_each(|second| awaited.postpone(at(1000 * second)));
+        assert_eq!(awaited.next_overdue(at(6499)), None);
+        assert_eq!(awaited.next_overdue(at(6500)), Some(ConnId(1)));
+        awaited.invariants();
+    }
 
     #[test]
     fn a_shutdown_waits_for_the_lookup_of_a_hung_producer_but_not_for_ever() {

@@ -25,6 +25,7 @@ impl Node {
     pub fn peer_closed(&mut self, ctx: &mut TurnContext<'_>, conn: ConnId) {
         if let Some(from) = self.peers.speaker(conn) {
             self.replicas.snapshots.on_disconnect(from);
+            self.coordinators.awaited_offsets.postpone(ctx.now.mono);
         }
         self.peers.closed(ctx.now.mono, conn);
         self.forget(conn);
