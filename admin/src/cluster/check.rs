@@ -8,7 +8,8 @@ use super::status::NAMED_MAX;
 use super::status::survey::{self, Configs};
 use super::visibility;
 use crate::connect::BrokerArg;
-use crate::output::{count, json_text, print, visible};
+use crate::output::{count, json_text, print, story, visible};
+use crate::remedy::Action;
 use crate::store;
 use crate::store::issues::{Issue, Issues, judge};
 use anyhow::{Result, ensure};
@@ -16,6 +17,7 @@ use clap::Args;
 use racks::Target;
 use serde_json::json;
 use sordini_client::host::{Instant, sleep};
+use sordini_client::tls::CertificateProblem;
 use std::time::Duration;
 
 /// For the help text.
@@ -92,7 +94,7 @@ fn wait(args: &CheckArgs) -> Result<Issues> {
 }
 
 fn check(args: &CheckArgs) -> Result<Issues> {
-    let (survey, is_current) = match args.can_stop {
+    let (mut survey, is_current) = match args.can_stop {
         Some(_) => survey::take_current(&args.broker, Configs::Read)?,
         None => (survey::take(&args.broker, Configs::Read)?, false),
     };
@@ -113,7 +115,22 @@ fn check(args: &CheckArgs) -> Result<Issues> {
         Some(_) => {
             let mut cluster = args.broker.connect()?;
             let mut issues = cluster.with_retries(args.broker.timeout(), marks::survey)?;
-            let stored = judge(&cluster.with_retries(args.broker.timeout(), store::survey::take)?);
+            let reports = cluster.with_retries(args.broker.timeout(), store::survey::take)?;
+            for (node, error) in &reports.failures {
+                let what = format!("cannot be checked: {}", story(error));
+                let issue = Issue::of_node("node_unchecked", *node, &what);
+                if error.chain().any(|cause| cause.is::<CertificateProblem>()) {
+                    issues.problems.push(issue.with(Action::Configure));
+                } else {
+                    // From a container or through a tunnel, a healthy node may be out of reach.
+                    issues.warnings.push(issue);
+                }
+            }
+            if !reports.failures.is_empty() && rules::health(&survey).is_empty() {
+                // Its peers may have missed that node meanwhile.
+                survey = survey::take(&args.broker, Configs::Read)?;
+            }
+            let stored = judge(&reports);
             issues.problems.extend(stored.problems);
             issues.warnings.extend(stored.warnings);
             issues

@@ -1,7 +1,7 @@
 //! Asks every node for its view of the object store.
 
 use crate::output::story;
-use anyhow::{Result, bail};
+use anyhow::{Error, Result};
 use sordini_client::admin::commands::{self, Command, CommandReply};
 use sordini_client::host::in_parallel;
 use sordini_client::{Address, Cluster, Connection, Security, check_code};
@@ -23,6 +23,8 @@ pub struct StoreSurvey {
     pub down: Vec<i32>,
     /// The others, with the reason.
     pub silent: Vec<(i32, String)>,
+    /// Those of them that could not be asked.
+    pub failures: Vec<(i32, Error)>,
     /// The replicas of the partitions that have corrupt records.
     pub replicas: BTreeMap<(String, i32), Vec<i32>>,
 }
@@ -47,8 +49,14 @@ pub fn take(cluster: &mut Cluster) -> Result<StoreSurvey> {
     let nodes = Vec::from_iter(nodes);
     for (node, status) in in_parallel(&nodes, |(node, at)| (*node, ask(*node, at, &security))) {
         match status {
-            Ok(status) => survey.statuses.push(status),
-            Err(error) => survey.silent.push((node, story(&error))),
+            Ok(Some(status)) => survey.statuses.push(status),
+            Ok(None) => {
+                survey.silent.push((node, "its release does not report on the store".into()))
+            }
+            Err(error) => {
+                survey.silent.push((node, story(&error)));
+                survey.failures.push((node, error));
+            }
         }
     }
     let findings = survey.statuses.iter().flat_map(|status| &status.findings);
@@ -65,13 +73,13 @@ pub fn take(cluster: &mut Cluster) -> Result<StoreSurvey> {
     Ok(survey)
 }
 
-fn ask(node: i32, address: &Address, security: &Security) -> Result<StoreStatus> {
+fn ask(node: i32, address: &Address, security: &Security) -> Result<Option<StoreStatus>> {
     let mut connection = Connection::open(address, security, NODE_TIMEOUT)?;
     connection.set_read_timeout(NODE_TIMEOUT)?;
     match commands::call(&mut connection, Command::DescribeStore, &operation())? {
         // An earlier release passes the request on to the controller.
-        Some(CommandReply::DescribeStore(status)) if status.node == node => Ok(status),
-        _ => bail!("its release does not report on the store"),
+        Some(CommandReply::DescribeStore(status)) if status.node == node => Ok(Some(status)),
+        _ => Ok(None),
     }
 }
 
