@@ -73,3 +73,23 @@ fn a_partition_without_a_running_replica_starts_empty_when_its_node_is_confirmed
     cluster.ok(other, "produce t", "two\n");
     assert_eq!(cluster.ok(other, "consume t", ""), "two\n");
 }
+
+#[test]
+fn a_frozen_node_fails_the_check_and_no_election_is_advised_without_a_quorum() {
+    let mut cluster = SecuredCluster::found(|_, _| Vec::new());
+    cluster.ok(1, "topic create t --replicas 3", "");
+    cluster.ok(1, "cluster check --wait 60", "");
+    cluster.signal(3, "-STOP");
+    assert!(!cluster.run(1, "cluster check --timeout 1", "").status.success());
+
+    cluster.kill(3);
+    cluster.kill(2);
+    until("an offline partition without a command as its remedy", || {
+        let said = text(&cluster.run(1, "cluster check --json", "").stdout);
+        said.contains("t-0 has no leader") && !said.contains("cluster recover")
+    });
+    until("a refusal that names the cause", || {
+        let out = cluster.run(1, "cluster recover --stopped 2,3 --execute --timeout 1", "");
+        !out.status.success() && text(&out.stderr).contains("no metadata quorum")
+    });
+}

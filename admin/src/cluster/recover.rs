@@ -3,7 +3,7 @@
 use crate::cluster::visibility::Visibility;
 use crate::confirm::Deferred;
 use crate::connect::BrokerArg;
-use crate::output::{Progress, count, json_text, print, remark, size, story, table, visible};
+use crate::output::{Progress, count, json_text, print, remark, size, story, table, visible, warn};
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use serde_json::{Value, json};
@@ -11,6 +11,7 @@ use sordini_client::group_offsets::Offsets;
 use sordini_client::host::{Instant, sleep};
 use sordini_client::{Cluster, RETRY_BACKOFF, check_code, group_offsets};
 use sordini_wire::error::ErrorCode;
+use sordini_wire::message::describe_cluster::DescribeClusterRequest;
 use sordini_wire::message::describe_log_dirs::DescribeLogDirsRequest;
 use sordini_wire::message::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use sordini_wire::message::metadata::MetadataResponsePartition;
@@ -68,6 +69,11 @@ type Ends = BTreeMap<(Str, i32), i64>;
 /// Runs the command.
 pub fn run(args: &RecoverArgs) -> Result<()> {
     let mut cluster = args.mode.connect(&args.broker, "hold unclean elections")?;
+    if args.mode.executes() {
+        cluster.with_retries(args.broker.timeout(), require_controller)?;
+    } else if let Err(error) = require_controller(&mut cluster) {
+        warn(&story(&error));
+    }
     let mut offline = selected(&mut cluster, args)?;
     offline.retain(|_, partition| partition.leader_id < 0);
     let (copies, mut ends) = (copies(&mut cluster, &offline)?, Ends::new());
@@ -90,6 +96,17 @@ pub fn run(args: &RecoverArgs) -> Result<()> {
     }
     seen.warn();
     done
+}
+
+/// Metadata cannot tell: without a controller, it names another node.
+fn require_controller(cluster: &mut Cluster) -> Result<()> {
+    if cluster.version::<DescribeClusterRequest>().is_err()
+        || cluster.call(&DescribeClusterRequest::default())?.controller_id >= 0
+    {
+        return Ok(());
+    }
+    let why = "there is no metadata quorum; start a majority of the nodes, or see docs/recovery.md";
+    check_code(ErrorCode::NOT_CONTROLLER.0, Some(why), || "hold an unclean election".to_owned())
 }
 
 fn recover(

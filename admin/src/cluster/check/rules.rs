@@ -70,7 +70,11 @@ pub fn health(survey: &Survey) -> Vec<Problem> {
     }
     let mut partitions: Vec<_> = survey.partitions.iter().filter_map(unhealthy).collect();
     partitions.sort_by_key(|(rank, of, _)| (*rank, of.topic.starts_with("__")));
-    problems.extend(partitions.into_iter().map(|(.., problem)| problem));
+    problems.extend(partitions.into_iter().map(|(.., mut problem)| {
+        // An unclean election needs a controller.
+        problem.remedy = problem.remedy.filter(|_| survey.controller.is_some());
+        problem
+    }));
     problems
 }
 
