@@ -89,4 +89,8 @@ fn costs_are_compared_with_a_baseline_seed_by_seed() {
     baseline["runs"][0]["scenario"] = "another".into();
     std::fs::write(&file, baseline.to_string()).expect("written");
     expect(&scenario, "--against", 1, "1 skipped for a changed scenario\nFAILED more turns;");
+
+    baseline["runs"].as_array_mut().expect("runs").truncate(2);
+    std::fs::write(&file, baseline.to_string()).expect("written");
+    expect(&scenario, "--against", 2, "it takes 10 runs");
 }

@@ -20,6 +20,8 @@ Examples:
   sordini sim cost --against before.json                   exits with 1 if a cost has risen";
 
 const SWARM_SEEDS: Seeds = Seeds { from: 0, to: 1000 };
+/// With fewer, not even a rise in every run is significant.
+const RUNS_MIN: usize = 10;
 
 /// `sordini sim cost`
 #[derive(Args, Debug)]
@@ -111,6 +113,11 @@ fn compare(before: &Baseline, now: &Baseline) -> Result<Verdict> {
     print(&table(&["COST", "BEFORE", "NOW", "RISES", "FALLS", "P"], &rows))?;
     let (compared, skipped) = (count(pairs.len() as u64, "run"), now.runs.len() - pairs.len());
     print(&format!("\n{compared} compared, {skipped} skipped for a changed scenario\n"))?;
+    let is_flat = COMPARED.iter().all(|count| Change::of(*count, &pairs).rises == 0);
+    ensure!(
+        is_flat || pairs.len() >= RUNS_MIN,
+        "it takes {RUNS_MIN} runs to tell a rise from chance; save a baseline with more --seeds"
+    );
     if risen.is_empty() {
         print("no cost has risen significantly\n")?;
         return Ok(Verdict::Held);
