@@ -196,6 +196,7 @@ impl World {
             self.copy_story(&mut second);
         }
         (self.events, self.armed) = (self.events + second.events, self.armed + second.armed);
+        self.struck.iter_mut().zip(&second.struck).for_each(|(sum, count)| *sum += count);
         self.hash.number(second.hash.finish());
         self.reached.add(&second.all_marks());
         audited.map_err(of_second)
