@@ -30,8 +30,7 @@ impl Layout {
         };
         let mut full =
             partition.replicas.iter().filter_map(|id| self.nodes.get(id)).filter(is_full);
-        partition.bytes > 0
-            && !partition.is_pinned
+        !partition.is_pinned
             && !partition.is_moving
             && full.any(|from| {
                 self.targets(partition, limit).any(|to| self.keeps_racks(partition, from.id, to.id))
@@ -61,7 +60,12 @@ impl World {
         // A copy is read from the leader, which may be the only replica with all records.
         let is_source = |id: u32| self.can_work(&self.nodes[id as usize]);
         let led = layout.partitions.iter().filter(|one| one.leader.is_some_and(is_source));
-        let possible = led.filter(|one| layout.can_relieve(one) || offloaded.can_replace(one));
+        // A node that is cut off may have the only records, which are uncommitted.
+        let has_bytes = |one: &Placed| {
+            one.leader.is_some_and(|id| self.nodes[id as usize].bytes_of(one.log) > 0)
+        };
+        let possible = led
+            .filter(|one| has_bytes(one) && layout.can_relieve(one) || offloaded.can_replace(one));
         let possible = Vec::from_iter(possible);
         let count = |obstacles: &[Obstacle]| -> u64 {
             blocked.iter().filter(|b| obstacles.contains(&b.obstacle)).map(|b| b.count).sum()
