@@ -64,7 +64,14 @@ impl World {
         let has_bytes = |one: &Placed| {
             one.leader.is_some_and(|id| self.nodes[id as usize].bytes_of(one.log) > 0)
         };
+        // A leader can outlast the quorum that must store the new replica set.
+        let can_store = |id: &&u32| {
+            let node = &self.nodes[**id as usize];
+            layout.nodes.get(*id).is_some_and(|machine| machine.state != State::Down)
+                && node.held == [0; 3]
+        };
         let possible = led
+            .filter(|one| 2 * one.replicas.iter().filter(can_store).count() > one.replicas.len())
             .filter(|one| has_bytes(one) && layout.can_relieve(one) || offloaded.can_replace(one));
         let possible = Vec::from_iter(possible);
         let count = |obstacles: &[Obstacle]| -> u64 {
