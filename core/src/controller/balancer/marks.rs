@@ -156,7 +156,9 @@ impl View<'_> {
                 && watched_ms >= limit.min(config.watch_ms())
         });
         let is_useless = limit.is_some() && seen.absence.left_ms(config.absence_ms()) == Some(0);
-        marks.is_lost &= !(seen.is_up && seen.absence.has_recovered(config.absence_ms()));
+        // `is_up` may rest on the stale word of a peer that keeps freezing.
+        let is_reached = seen.is_up && seen.condition.is_some();
+        marks.is_lost &= !(is_reached && seen.absence.has_recovered(config.absence_ms()));
         if !marks.is_lost && (is_dead || is_useless) && !self.metadata.is_leaving(node) {
             let brake = brake.filter(|_| !(is_dead && config.forces_replacement()));
             verdict.brake = brake.map(|obstacle| (Goal::Replication, obstacle));
