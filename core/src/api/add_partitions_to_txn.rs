@@ -6,7 +6,7 @@
 //! All partitions of a request or none: if one is unknown, the others are not attempted.
 
 use super::transactions::{busy, code};
-use super::{Stop, wait_as_coordinator, wait_for_room};
+use super::{Stop, wait_as_coordinator};
 use crate::acl::{Kind, Operation};
 use crate::base::{Call, Needs};
 use crate::metadata::internal::TRANSACTION_TOPIC;
@@ -34,15 +34,6 @@ pub fn handle(
     call: Call,
     request: AddPartitionsToTxnRequest,
 ) -> Result<Served, Stop> {
-    match call.version {
-        SEVERAL.. => wait_for_room(node, ctx)?,
-        _ => wait_as_coordinator(
-            node,
-            ctx,
-            TRANSACTION_TOPIC,
-            &request.v3_and_below_transactional_id,
-        )?,
-    }
     let several = call.version >= SEVERAL;
     if several && !node.rights(ctx).may_cluster(Operation::ClusterAction) {
         let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED.0;
@@ -59,6 +50,9 @@ pub fn handle(
             ..Default::default()
         }],
     };
+    for transaction in &transactions {
+        wait_as_coordinator(node, ctx, TRANSACTION_TOPIC, &transaction.transactional_id)?;
+    }
     let mut needs = Needs::none();
     let mut results = Vec::new();
     for transaction in transactions {

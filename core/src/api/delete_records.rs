@@ -4,7 +4,7 @@
 //! below it are removed in the background. Refused with POLICY_VIOLATION on topics that are only compacted,
 //! on copies, and with `deletion.protection`.
 
-use super::{Stop, due, wait_for_room};
+use super::{Stop, due, wait_as_leader};
 use crate::acl::{Kind, Operation};
 use crate::base::{Call, Need};
 use crate::metadata::{TopicRef, is_internal};
@@ -28,7 +28,11 @@ pub fn handle(
     call: Call,
     request: DeleteRecordsRequest,
 ) -> Result<Served, Stop> {
-    wait_for_room(node, ctx)?;
+    let logs = request.topics.iter().flat_map(|topic| {
+        let log = |index| node.replicas.metadata.log_of(&TopicRef::Name(&topic.name), index);
+        topic.partitions.iter().filter_map(move |asked| log(asked.partition_index))
+    });
+    wait_as_leader(node, ctx, logs)?;
     let due = Some(due(ctx, request.timeout_ms));
     // A partition that is named twice is cut where it was named last.
     let mut asked: BTreeMap<Str, BTreeMap<i32, i64>> = BTreeMap::new();

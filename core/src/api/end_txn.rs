@@ -8,7 +8,7 @@
 
 use super::fetch::backup::PAUSE_MS_MAX;
 use super::transactions::{busy, code};
-use super::{Stop, wait_as_coordinator};
+use super::{Stop, is_coordinated_elsewhere, wait_for_room};
 use crate::acl::{Kind, Operation};
 use crate::base::{Call, Need};
 use crate::metadata::internal::TRANSACTION_TOPIC;
@@ -41,7 +41,10 @@ pub fn handle(
     if id.is_empty() {
         return Ok(Served::now(failed(ErrorCode::INVALID_REQUEST)));
     }
-    wait_as_coordinator(node, ctx, TRANSACTION_TOPIC, id)?;
+    if is_coordinated_elsewhere(node, TRANSACTION_TOPIC, id) {
+        return Ok(Served::now(failed(ErrorCode::NOT_COORDINATOR)));
+    }
+    wait_for_room(node, ctx)?;
     let who = Producer { id: request.producer_id, epoch: request.producer_epoch };
     // Only then it is given another id.
     if who.is_used_up() && !node.ensure_producer_id(ctx)? {

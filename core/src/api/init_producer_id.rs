@@ -8,7 +8,7 @@
 //! transaction is aborted first: the request waits for that.
 
 use super::transactions::{busy, code};
-use super::{Stop, wait_as_coordinator, wait_for_room};
+use super::{Stop, is_coordinated_elsewhere, wait_for_room};
 use crate::acl::{Kind, Operation};
 use crate::base::{Call, Need, Needs};
 use crate::metadata::internal::TRANSACTION_TOPIC;
@@ -32,10 +32,12 @@ pub fn handle(
     if let Some(code) = refused(node, ctx, &request) {
         return Ok(Served::now(failed(code)));
     }
-    match &request.transactional_id {
-        Some(id) => wait_as_coordinator(node, ctx, TRANSACTION_TOPIC, id)?,
-        None => wait_for_room(node, ctx)?,
+    if let Some(id) = &request.transactional_id
+        && is_coordinated_elsewhere(node, TRANSACTION_TOPIC, id)
+    {
+        return Ok(Served::now(failed(ErrorCode::NOT_COORDINATOR)));
     }
+    wait_for_room(node, ctx)?;
     if !node.ensure_producer_id(ctx)? {
         return Ok(Served::now(failed(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)));
     }

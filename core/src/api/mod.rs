@@ -93,7 +93,7 @@ use bytes::Bytes;
 use row::apis;
 use serve::{
     administered, changed, changed_in_time, decoded, distinct, due, everywhere,
-    wait_as_coordinator, wait_for_room,
+    is_coordinated_elsewhere, wait_as_coordinator, wait_as_leader, wait_for_room,
 };
 use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::message::Message;

@@ -12,6 +12,9 @@
 //! wait behind it. Where workers have too much to do or the disk hangs, the answer is
 //! REQUEST_TIMED_OUT after the request's own time; the batches may become durable later.
 //!
+//! As in Kafka, a partition with another leader does not end the wait of the others: failing them
+//! would lose records of producers that do not retry, and reorder those without idempotence.
+//!
 //! A transactional batch waits until its partition is part of the transaction for good.
 //!
 //! Refused: records for the broker's own topics (INVALID_TOPIC_EXCEPTION), and everything while the
@@ -149,8 +152,15 @@ pub fn handle(
         let pipelined = PipelinedBatch::of(node, call, &place);
         let mut answer = match refused {
             _ if let Some(code) = place.excluded => Some(excluded(code)),
-            Some(ErrorCode::KAFKA_STORAGE_ERROR) => Some(disk_full()),
             Some(ErrorCode::REQUEST_TIMED_OUT) if is_over_quota => Some(over_quota()),
+            // This node's lack of capacity says nothing about another leader's partition.
+            Some(ErrorCode::REQUEST_TIMED_OUT | ErrorCode::KAFKA_STORAGE_ERROR)
+                if node.local.is_clustered()
+                    && place.log.is_some_and(|log| !node.replicas.partitions.leads(log)) =>
+            {
+                Some(failed(ErrorCode::NOT_LEADER_OR_FOLLOWER))
+            }
+            Some(ErrorCode::KAFKA_STORAGE_ERROR) => Some(disk_full()),
             Some(code) => Some(failed(code)),
             None if acks == -1 && is_below_min_isr(node, &place, &mut produce) => {
                 Some(failed(ErrorCode::NOT_ENOUGH_REPLICAS))

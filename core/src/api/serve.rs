@@ -2,7 +2,6 @@
 
 use crate::base::{Call, Need, Needs, Scarce, Stop};
 use crate::metadata::draft::Admin;
-use crate::metadata::internal::partition_of;
 use crate::node::{Node, TurnContext};
 use crate::response::Response;
 use crate::waits::Served;
@@ -106,8 +105,20 @@ pub(super) fn due(ctx: &TurnContext<'_>, timeout_ms: i32) -> Mono {
 /// The shortest timeout, ms. Clients expect Kafka's page cache, but a response here needs a sync.
 const TIMEOUT_MS_MIN: u64 = 100;
 
-/// [`wait_for_room`] for the coordinator of `key`. Any other node redirects the client at once: its
-/// stalled disk may be why the coordinator has moved.
+/// [`wait_for_room`] for the leader of any of `logs`. Any other node redirects the client at once:
+/// its stalled disk may be why the leaders have moved.
+pub(super) fn wait_as_leader(
+    node: &Node,
+    ctx: &TurnContext<'_>,
+    logs: impl Iterator<Item = LogId>,
+) -> Result<(), Stop> {
+    match node.replicas.room_for(&node.local, logs) {
+        Room::Full => wait_for_room(node, ctx),
+        _ => Ok(()),
+    }
+}
+
+/// The same for the coordinator of `key`.
 pub(super) fn wait_as_coordinator(
     node: &Node,
     ctx: &TurnContext<'_>,
@@ -115,11 +126,12 @@ pub(super) fn wait_as_coordinator(
     key: &str,
 ) -> Result<(), Stop> {
     let Err(wait) = wait_for_room(node, ctx) else { return Ok(()) };
-    let is_elsewhere = node.metadata().topic(topic).is_some_and(|topic| {
-        let index = partition_of(key, topic.partitions.len()) as usize;
-        !node.replicas.partitions.leads(topic.partitions[index].log)
-    });
-    if is_elsewhere && node.local.is_clustered() { Ok(()) } else { Err(wait) }
+    if is_coordinated_elsewhere(node, topic, key) { Ok(()) } else { Err(wait) }
+}
+
+/// Whether a request for `key` gets NOT_COORDINATOR. It must then wait for nothing.
+pub(super) fn is_coordinated_elsewhere(node: &Node, topic: &str, key: &str) -> bool {
+    node.local.is_clustered() && node.coordinators.is_elsewhere(&node.replicas, topic, key)
 }
 
 /// Delays a small write while the journal is full, but only briefly: exceeding the capacity by so

@@ -5,7 +5,7 @@
 //!
 //! Refused: a coordinator that another one has followed, and a producer that has gone on since.
 
-use super::{Stop, wait_for_room};
+use super::{Stop, wait_as_leader};
 use crate::acl::Operation;
 use crate::base::{Call, Needs};
 use crate::metadata::TopicRef;
@@ -27,7 +27,11 @@ pub fn handle(
     _call: Call,
     request: WriteTxnMarkersRequest,
 ) -> Result<Served, Stop> {
-    wait_for_room(node, ctx)?;
+    let logs = request.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| {
+        let log = |index| node.replicas.metadata.log_of(&TopicRef::Name(&topic.name), index);
+        topic.partition_indexes.iter().copied().filter_map(log)
+    });
+    wait_as_leader(node, ctx, logs)?;
     let rights = node.rights(ctx);
     let may_end = rights.quiet().may_cluster(Operation::ClusterAction)
         || rights.may_cluster(Operation::Alter);

@@ -18,12 +18,14 @@ pub(crate) mod transactions;
 
 pub(crate) use kinds::LoadRead;
 
-use crate::metadata::Metadata;
+use crate::metadata::{Metadata, TRANSACTION_TOPIC};
+use crate::replicas::Replicas;
 use crate::share::messages::Message;
 use awaited_offsets::AwaitedOffsets;
 use barriers::Barriers;
 use groups::GroupCoordinators;
 use messages::MessageQueue;
+use runtime::Absent;
 use sordini_raft::NodeId;
 use sordini_wire::api::ApiKey;
 use transactions::TransactionCoordinators;
@@ -57,6 +59,15 @@ impl Coordinators {
 
     pub fn transactions(&self) -> &TransactionCoordinators {
         &self.transactions
+    }
+
+    /// Whether the coordinator of a key in this internal topic is on another node, or is moving.
+    pub(crate) fn is_elsewhere(&self, replicas: &Replicas, topic: &str, key: &str) -> bool {
+        let found = match topic {
+            TRANSACTION_TOPIC => self.transactions.runtime.coordinator_of(replicas, key),
+            _ => self.groups.runtime.coordinator_of(replicas, key),
+        };
+        found == Err(Absent::Elsewhere)
     }
 
     /// How many array items a request may have. It may name everything that exists, and beyond

@@ -42,6 +42,7 @@ pub struct Nodes<const N: usize> {
     pub volumes: [Option<(u64, u64)>; N],
     /// Broker settings beyond the usual ones.
     pub settings: Vec<(&'static str, &'static str)>,
+    pub limits: Limits,
     /// Storage settings in place of the smallest ones.
     pub storage: Option<StorageConfig>,
     /// Whether all disks are just below their reserve.
@@ -85,6 +86,7 @@ impl<const N: usize> Default for Nodes<N> {
             racks: [None; N],
             volumes: [None; N],
             settings: Vec::new(),
+            limits: Limits::default(),
             storage: None,
             is_full: false,
             responses: BTreeMap::new(),
@@ -133,7 +135,7 @@ impl<const N: usize> Nodes<N> {
             reserve_bytes: RESERVE,
             ..self.storage.clone().unwrap_or_else(super::cold)
         };
-        self.shards[n] = Some(Shard::new(config, Limits::default(), storage, seed));
+        self.shards[n] = Some(Shard::new(config, self.limits.clone(), storage, seed));
         self.fatal[n] = None;
         self.turn(n, Event::Boot);
     }
@@ -243,7 +245,13 @@ impl<const N: usize> Nodes<N> {
 
     /// The node that leads `t`.
     pub fn leader(&self) -> Option<usize> {
-        (0..N).find(|n| self.replica(*n).is_some_and(|p| p.leads().is_some()))
+        self.leader_of("t")
+    }
+
+    /// The node that leads a topic with one partition.
+    pub fn leader_of(&self, topic: &str) -> Option<usize> {
+        let leads = |p: &Partition| &*p.name == topic && p.leads().is_some();
+        (0..N).find(|n| self.node(*n).is_some_and(|node| node.partitions().values().any(leads)))
     }
 
     pub fn run(&mut self, ms: u64) {
