@@ -164,6 +164,8 @@ pub struct Waits {
     propagated: Offset,
     /// Connections whose stalled or held request has timed out.
     timed_out: Vec<ConnId>,
+    /// Whether a leadership has ended since the lookups were last checked.
+    has_deposed: bool,
     errors: Errors,
 }
 
@@ -483,6 +485,7 @@ impl Waits {
     /// This node no longer leads a log. Takes out the responses that needed something of it.
     pub fn deposed(&mut self, log: LogId) {
         self.moved_logs.add(log);
+        self.has_deposed = true;
         let of_log = self.logs.remove(&log).unwrap_or_default();
         self.moved.extend(&of_log.watching);
         for id in of_log.into_answers() {
@@ -493,6 +496,28 @@ impl Waits {
                 self.respond_deposed(call, answer);
             }
         }
+    }
+
+    /// Takes out the lookups whose needs have become void since the last call.
+    pub(crate) fn take_deposed_lookups(&mut self, is_void: impl Fn(&Needs) -> bool) -> Vec<Lookup> {
+        if !std::mem::take(&mut self.has_deposed) {
+            return Vec::new();
+        }
+        let void = self.checked_lookups().filter(|lookup| is_void(&lookup.shape.needs));
+        let ids: Vec<RequestId> = void.map(|lookup| lookup.answers.call.id).collect();
+        let take = |id| match self.take(id) {
+            Some(Wait::Lookup(lookup)) => *lookup,
+            wait => unreachable!("{id:?} was a lookup, and is {wait:?}"),
+        };
+        ids.into_iter().map(take).collect()
+    }
+
+    /// The waiting lookups, unless they are about to be checked for an ended leadership.
+    pub(crate) fn checked_lookups(&self) -> impl Iterator<Item = &Lookup> {
+        self.waits.values().filter_map(|(_, wait)| match wait {
+            Wait::Lookup(lookup) if !self.has_deposed => Some(&**lookup),
+            _ => None,
+        })
     }
 
     /// Has the requests that wait for room or workers served again: they may be for another node.

@@ -462,6 +462,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Sordini 9c382412",
     },
     Mutant {
+        id: "J16",
+        change: "a lookup by time goes on waiting after its leader was deposed",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
         id: "J21",
         change: "a node checks that it can stop, but reserves nothing",
         known_from: "Sordini 9c382412",

@@ -1,4 +1,4 @@
-//! No fetch waits while its client should be redirected.
+//! No fetch or lookup waits while its client should be redirected.
 
 use super::Reads;
 use crate::fetch::TopicKey;
@@ -9,6 +9,11 @@ impl Reads {
     pub fn invariants(&self, replicas: &Replicas, waits: &Waits) {
         self.fetch_sessions.invariants();
         let partitions = &replicas.partitions;
+        for lookup in waits.checked_lookups() {
+            let (id, needs) = (lookup.answers.call.id, &lookup.shape.needs);
+            let is_ending = needs.iter().any(|need| replicas.is_deposed(need.log()));
+            assert!(is_ending || !partitions.is_void(needs), "{id:?} waits at a former leader");
+        }
         for fetch in waits.sleeping_fetches().filter(|_| partitions.is_clustered()) {
             let check = |topic: &TopicKey, partition: i32| {
                 let Some(log) = replicas.metadata.log_of(&topic.as_ref(), partition) else {

@@ -111,9 +111,10 @@ impl Reads {
         }
     }
 
-    /// Evaluates again the fetches whose logs have moved.
+    /// Evaluates again the fetches whose logs have moved, and the lookups that can go on.
     pub(crate) fn retry_fetches(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
         self.wake_idle(replicas, cx.waits);
+        self.redirect_lookups(replicas, cx.waits);
         if replicas.remote_cache.take_progress() {
             self.retry_searches(replicas, cx.local, cx.waits, cx.turn);
         }

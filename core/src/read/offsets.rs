@@ -1,6 +1,7 @@
 //! Offset lookups by timestamp. Each searches segment by segment, on disk where necessary.
 
 use super::Reads;
+use crate::base::Needs;
 use crate::context::{Local, Stage, Suspicion, Ticket, TurnContext};
 use crate::fetch::ReadError;
 use crate::offsets::{Lookup, Search, Timed};
@@ -10,6 +11,7 @@ use crate::response::read_error_code;
 use crate::waits::{Served, Wait, Waits};
 use sordini_log::Lookup as TimeLookup;
 use sordini_log::disk::{DiskOk, DiskResult, Found, OpKind};
+use sordini_mutant::mutant;
 use sordini_wire::message::list_offsets::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
 };
@@ -91,6 +93,18 @@ impl Reads {
                 let served = self.lookup_response(replicas, waits, *lookup);
                 replicas.partitions.complete_request(waits, call, served);
             }
+        }
+    }
+
+    /// Ends the lookups that need a leadership that this node has lost. Whatever they found would
+    /// become NOT_LEADER_OR_FOLLOWER, and the object store may take many seconds.
+    pub(super) fn redirect_lookups(&self, replicas: &Replicas, waits: &mut Waits) {
+        let is_void = |needs: &Needs| mutant!(J16, replicas.partitions.is_void(needs), false);
+        for mut lookup in waits.take_deposed_lookups(is_void) {
+            lookup.answers.fill_rest(&Err(ReadError::NotLeader));
+            let call = lookup.answers.call;
+            let served = self.lookup_response(replicas, waits, lookup);
+            replicas.partitions.complete_request(waits, call, served);
         }
     }
 
