@@ -49,6 +49,11 @@ impl<K: Copy + Ord, T> FairQueue<K, T> {
         Some(item)
     }
 
+    /// All items, in the order of their turns.
+    pub fn items(&self) -> impl Iterator<Item = &T> {
+        self.items.values().map(|(_, item)| item)
+    }
+
     /// How many items wait.
     pub fn len(&self) -> usize {
         self.items.len()

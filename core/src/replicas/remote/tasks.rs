@@ -4,15 +4,17 @@ mod invariants;
 
 use super::cache::Part;
 use super::link::{Ending, Link, Transfer};
+use crate::base::FairQueue;
 pub use crate::counts::StoreCounts;
 use crate::seam::store::{StoreCompletion, StoreError, StoreErrorKind, StoreOk};
 use crate::seam::store::{StoreOp, StoreRequest, StoreResult};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Epoch, LogId, Mono};
-use std::collections::VecDeque;
 
 /// The pauses before a failed request is repeated, ms. A fetch waits 500 ms for the store.
 const BACKOFF_MS: [u64; 2] = [20, 100];
+/// A request counts as at most so many bytes in the queue: a read's length is only an upper bound.
+const COST_BYTES_MAX: u64 = 16 << 20;
 
 /// Who gets the result of a request.
 #[derive(Clone, Copy, Debug)]
@@ -71,6 +73,34 @@ pub(crate) enum CutTask {
     Heartbeat,
 }
 
+/// Those who share the link equally by bytes, while large requests wait for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Sharer {
+    Log(LogId),
+    Custody,
+    Scrub,
+    Merges,
+    Cuts,
+    Salvage,
+}
+
+impl Purpose {
+    fn sharer(self) -> Sharer {
+        match self {
+            Purpose::Upload(log)
+            | Purpose::Recheck(log)
+            | Purpose::Readback(log)
+            | Purpose::Read(Part { log, .. })
+            | Purpose::Cut(CutTask::Tail(log)) => Sharer::Log(log),
+            Purpose::Owner | Purpose::Sweep | Purpose::Custody(_) => Sharer::Custody,
+            Purpose::Scrub(..) => Sharer::Scrub,
+            Purpose::Merge(_) => Sharer::Merges,
+            Purpose::Cut(_) | Purpose::Follow => Sharer::Cuts,
+            Purpose::Salvage => Sharer::Salvage,
+        }
+    }
+}
+
 /// A request, across its attempts.
 #[derive(Clone, Debug)]
 struct Task {
@@ -97,7 +127,7 @@ struct Attempt {
 struct Lane {
     link: Link,
     /// The large requests that wait for room, and the number of those in flight.
-    queue: VecDeque<Task>,
+    queue: FairQueue<Sharer, Task>,
     large: usize,
 }
 
@@ -162,14 +192,15 @@ impl StoreTasks {
             if Link::is_small(bytes, timeout_ms) || matches!(task.purpose, Purpose::Read(_)) {
                 self.send(now, task, false, out);
             } else {
-                self.lanes[lane].queue.push_back(task);
+                let cost = bytes.min(COST_BYTES_MAX) as u32;
+                self.lanes[lane].queue.push(task.purpose.sharer(), cost, task);
             }
         }
         for lane in 0..self.lanes.len() {
             while let Lane { link, queue, large } = &mut self.lanes[lane]
-                && let Some(task) = queue.pop_front_if(|task| {
-                    *large == 0 || link.has_room(task.transfer().1, timeout_ms)
-                })
+                && let Some((_, bytes)) = queue.peek().map(Task::transfer)
+                && (*large == 0 || link.has_room(bytes, timeout_ms))
+                && let Some(task) = queue.pop()
             {
                 self.send(now, task, true, out);
             }
@@ -286,6 +317,29 @@ mod tests {
         assert_eq!(attempts(get(), StoreErrorKind::NotFound), 1);
         let create = StoreRequest::Create { key: "k".into(), body: Vec::new() };
         assert_eq!(attempts(create, StoreErrorKind::Unknown), 1);
+    }
+
+    #[test]
+    fn a_large_request_does_not_wait_for_the_backlog_of_another() {
+        let get = |key: &str, len| StoreRequest::Get { key: key.into(), at: 0, len };
+        let (mut tasks, mut now) = (StoreTasks::default(), Mono(0));
+        (0..8).for_each(|n| tasks.submit(get("scrub", 4 << 20), Purpose::Scrub(Epoch(1), n)));
+        let mut sent = flush(&mut tasks, now);
+        tasks.submit(get("small", 1 << 20), Purpose::Recheck(LogId(1)));
+        tasks.submit(get("large", 6 << 20), Purpose::Recheck(LogId(2)));
+        let mut order = Vec::new();
+        while let Some(op) = sent.pop() {
+            assert!(sent.is_empty(), "the link has room for one");
+            tasks.invariants();
+            let StoreRequest::Get { key, .. } = op.request else { panic!("only reads") };
+            order.push(key);
+            // So slow that the window never grows.
+            now = now.after_ms(TIMEOUT_MS);
+            tasks.complete(now, op.id, &Ok(StoreOk::Bytes(Bytes::new())));
+            sent = flush(&mut tasks, now);
+        }
+        assert_eq!(order[..5], ["scrub", "small", "scrub", "large", "scrub"]);
+        assert_eq!((order.len(), tasks.pending().len()), (10, 0));
     }
 
     #[test]

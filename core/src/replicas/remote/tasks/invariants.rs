@@ -16,7 +16,7 @@ impl StoreTasks {
     /// The purposes of all requests without a final result.
     pub fn pending(&self) -> Vec<Purpose> {
         let sent = self.attempts.values().map(|attempt| &attempt.task);
-        let queued = self.lanes.iter().flat_map(|lane| &lane.queue).chain(&self.unsent);
+        let queued = self.lanes.iter().flat_map(|lane| lane.queue.items()).chain(&self.unsent);
         sent.chain(queued).chain(self.retries.values()).map(|task| task.purpose).collect()
     }
 }
