@@ -69,8 +69,8 @@ pub(super) struct Pending {
     denied: Denied,
     fetch: Option<FetchLimits>,
     /// The share partitions that wake it, and its entry among the timers.
-    watched: Vec<i64>,
-    due: Mono,
+    pub watched: Vec<i64>,
+    pub due: Mono,
 }
 
 /// The log of a partition that this node leads, and the leader epoch.

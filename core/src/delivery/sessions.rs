@@ -82,6 +82,13 @@ impl Sessions {
         from.take_while(move |(other, _)| *other == conn).map(|(_, key)| key)
     }
 
+    /// The number of each share partition that a session uses, with that session.
+    pub fn uses(&self) -> impl Iterator<Item = (i64, Holder)> {
+        self.all.values().flat_map(|session| {
+            session.entries.values().filter_map(|entry| Some((entry.number?, session.holder)))
+        })
+    }
+
     /// Recomputes the index, and returns the memory that the sessions are charged.
     pub fn invariants(&self) -> u64 {
         let by_conn = self.all.iter().map(|(key, session)| (session.conn, key.clone()));

@@ -28,6 +28,10 @@ impl Conns {
         self.0.contains_key(&conn)
     }
 
+    pub fn is_tied(&self, conn: ConnId, group: &Str, member: &Str) -> bool {
+        self.0.get(&conn).is_some_and(|ids| ids.contains(&(group.clone(), member.clone())))
+    }
+
     /// Takes what ends with a connection.
     pub fn closed(&mut self, conn: ConnId) -> BTreeSet<(Str, Str)> {
         self.0.remove(&conn).unwrap_or_default()

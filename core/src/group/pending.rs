@@ -7,7 +7,7 @@
 //! compaction leaves no other.
 
 use super::offsets::{Commit, Committer};
-use super::saved::{Change, ENTRY_BYTES};
+use super::saved::{Change, ENTRY_BYTES, Record};
 use super::{Groups, Members, Refusal, Turn};
 use crate::txn::Producer;
 use sordini_btree::{BTreeMap, BTreeSet};
@@ -126,8 +126,23 @@ impl Pending {
         }
     }
 
-    /// Recomputes the index and the memory.
+    /// The offsets that a commit would store.
+    fn effective(&self) -> impl Iterator<Item = (&Key, i64, &Change)> {
+        let all = self.all.iter().flat_map(|(key, all)| all.iter().map(move |one| (key, one)));
+        all.filter_map(|(key, one)| Some((key, one.producer_id, one.change.as_ref()?)))
+    }
+
+    /// Recomputes the index and the memory, and loads the offsets as the next coordinator would.
     pub fn invariants(&self) {
+        let mut successor = Groups::default();
+        for ((group, ..), producer_id, change) in self.effective() {
+            let Record { key, value } = change.record(group);
+            successor.replay_later(producer_id, Some(key), value);
+        }
+        for (key @ (group, topic, partition), ..) in self.effective() {
+            assert!(self.is_unstable(group, topic, *partition), "{key:?} is pending, but stable");
+            assert!(successor.is_unstable(group, topic, *partition), "{key:?} is stable if loaded");
+        }
         let (mut by_producer, mut memory) = (BTreeMap::<i64, BTreeSet<Key>>::new(), 0_u64);
         for (key, all) in self.all.iter() {
             for wanted in all {
@@ -212,7 +227,7 @@ impl Groups {
 
 #[cfg(test)]
 mod tests {
-    use super::super::saved::{Record, Saved};
+    use super::super::saved::Saved;
     use super::*;
     use proptest::prelude::*;
 

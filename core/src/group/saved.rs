@@ -108,6 +108,11 @@ impl Saved {
 
     /// The records that say all of it.
     pub fn records<'a>(&'a self, group: &'a Str) -> impl Iterator<Item = Record> + 'a {
+        self.changes().map(|change| change.record(group))
+    }
+
+    /// The changes that rebuild it.
+    fn changes(&self) -> impl Iterator<Item = Change> {
         let classic = self.classic.iter().map(|known| Change::Classic(Some(known.clone())));
         let offsets = self.offsets.iter().flat_map(|(topic, partitions)| {
             partitions.iter().map(|(partition, committed)| Change::Offset {
@@ -119,12 +124,14 @@ impl Saved {
         let consumer = self.consumer.changes().map(Change::Consumer);
         let share = self.share.changes(true).into_iter().map(Change::Share);
         let streams = self.streams.changes(true).into_iter().map(Change::Streams);
-        classic
-            .chain(consumer)
-            .chain(share)
-            .chain(streams)
-            .chain(offsets)
-            .map(|change| change.record(group))
+        classic.chain(consumer).chain(share).chain(streams).chain(offsets)
+    }
+
+    /// Its counters and indexes do not depend on the changes that have led to it.
+    pub(super) fn invariants(&self, group: &Str) {
+        let mut rebuilt = Saved::default();
+        self.changes().for_each(|change| rebuilt.apply(change));
+        assert_eq!(*self, rebuilt, "the stored state of {group:?}");
     }
 
     /// About how many bytes these records have.

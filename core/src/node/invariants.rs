@@ -11,7 +11,10 @@ impl Node {
     /// If one of them differs from its recomputation.
     pub fn invariants(&self) {
         self.metadata().invariants();
-        self.partitions().values().for_each(|partition| partition.producers.invariants());
+        for partition in self.partitions().values() {
+            partition.producers.invariants();
+            partition.transactions.invariants();
+        }
         self.waits.invariants();
         self.replicas.disk_tasks.invariants();
         self.reads.invariants(&self.replicas, &self.waits);

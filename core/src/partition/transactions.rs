@@ -97,6 +97,12 @@ impl Transactions {
         firsts.fold(high_watermark, Offset::min).max(start)
     }
 
+    /// Recomputes the index of first offsets.
+    pub(crate) fn invariants(&self) {
+        let firsts: BTreeSet<Offset> = self.open.values().copied().collect();
+        assert_eq!(self.firsts, firsts, "the first offsets of open transactions");
+    }
+
     /// Appends the state to `out`: count u32 and per open transaction producer id i64 and first
     /// offset u64; the aborted ones ([`AbortedList::save`]); count u32 and per one whose marker may
     /// not be committed producer id i64, first offset u64 and the marker's u64; all big endian.

@@ -540,6 +540,18 @@ impl Window {
         self.advance();
     }
 
+    /// Checks the form of the ranges, and recounts the records.
+    pub(crate) fn invariants(&self) {
+        let ends = self.ranges.iter().map(|(end, _)| *end);
+        assert!([self.start].into_iter().chain(ends).is_sorted_by(|a, b| a < b), "{self:?}: order");
+        assert!(self.ranges.is_sorted_by(|a, b| a.1 != b.1), "{self:?}: equal neighbours");
+        assert!(self.ranges.first().is_none_or(|(_, e)| !e.is_done()), "{self:?}: start offset");
+        assert_eq!(self.records, self.count(|e| e.state != State::Void), "{self:?}: records");
+        let uncommitted = self.committed + 1..=self.version;
+        let is_awaited = |version: u64| version == 0 || uncommitted.contains(&version);
+        assert!(self.ranges.iter().all(|(_, e)| is_awaited(e.needs_commit)), "{self:?}: versions");
+    }
+
     /// The parts of the ranges that lie in `span`.
     fn within(&self, span: Span) -> impl Iterator<Item = (Span, Entry)> + '_ {
         let first = self.ranges.partition_point(|(end, _)| *end <= span.start);

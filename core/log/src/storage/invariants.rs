@@ -14,6 +14,8 @@ impl Storage {
             let bytes: u64 = log.cache.from(Offset(0)).map(|batch| batch.bytes.len() as u64).sum();
             assert_eq!(log.cache.bytes(), bytes, "{id}: bytes in the tail cache");
             assert!(log.told == log.end || self.untold.contains(id), "{id} is not routed");
+            let are_timed = log.pinned.iter().all(|segment| self.pins.will_remove(*id, *segment));
+            assert!(are_timed, "{id}: a deleted segment stays pinned");
             cached += bytes;
             unwritten += log.appended_bytes - log.written_bytes;
         }

@@ -25,6 +25,11 @@ impl Pins {
         self.deleted.iter().map(|(until, ..)| *until).min()
     }
 
+    /// Whether a deleted segment's files will be removed.
+    pub fn will_remove(&self, log: LogId, segment: SegmentName) -> bool {
+        self.deleted.iter().any(|(_, of, name)| (*of, *name) == (log, segment))
+    }
+
     /// Makes the deleted segments of a log due, before it writes again.
     pub fn expire(&mut self, log: LogId) {
         self.deleted.iter_mut().filter(|(_, of, _)| *of == log).for_each(|one| one.0 = Mono(0));
