@@ -9,7 +9,7 @@
 
 use super::batch::{BATCH_MAX, Batch};
 use super::scrub::{Check, Finding};
-use super::successors::Verified;
+use super::successors::{Verified, next_reads};
 use super::verdict::{Judge, Verdict};
 use super::{Output, Warning};
 use crate::context::Context;
@@ -128,12 +128,12 @@ impl Sweeper {
         if self.group.expires.is_some_and(|at| at <= now) {
             self.garbage.extend(std::mem::take(&mut self.group).keys);
         }
+        let bytes_max = cx.local.limits.chunk_bytes_max;
         if self.group.keys.is_empty() {
-            self.group =
-                self.next_group(&replicas.metadata, judge, cx.local.limits.chunk_bytes_max);
+            self.next_group(&replicas.metadata, judge, bytes_max);
         }
         if !self.group.checks.is_empty() {
-            let requests = self.group.checks.iter().take(BATCH_MAX).map(Check::request);
+            let requests = next_reads(self.group.checks.iter(), bytes_max);
             self.batch.send(&mut replicas.store_tasks, requests, CustodyTask::Verify);
         } else if !self.group.keys.is_empty() {
             self.delete(replicas, judge);
@@ -226,22 +226,22 @@ impl Sweeper {
     }
 
     /// Takes as much garbage as about one batch of reads and the memory of a chunk can clear.
-    fn next_group(&mut self, metadata: &Metadata, judge: Judge<'_>, bytes_max: u64) -> Group {
-        let (mut keys, mut bytes) = (Vec::<String>::new(), 0);
-        let mut checks = BTreeMap::<(String, bool), Check>::new();
-        let id = |check: &Check| (check.object.key(), check.is_whole());
+    fn next_group(&mut self, metadata: &Metadata, judge: Judge<'_>, bytes_max: u64) {
+        let Group { keys, verified, .. } = &mut self.group;
+        verified.keep_point();
+        let (mut checks, mut bytes) = (BTreeMap::<String, Check>::new(), 0);
         while let Some(key) = self.garbage.last().filter(|_| keys.len() < GROUP_MAX) {
             let mut more = judge.successors(metadata, key).checks;
-            more.retain(|check| !checks.contains_key(&id(check)));
-            bytes += more.iter().filter(|c| c.is_whole()).map(|c| c.object.size()).sum::<u64>();
+            more.retain(|check| !verified.has(check) && !checks.contains_key(&check.object.key()));
+            bytes += more.iter().map(|check| check.object.size()).sum::<u64>();
             let is_full = checks.len() + more.len() > BATCH_MAX || bytes > bytes_max;
             if is_full && !more.is_empty() && !keys.is_empty() {
                 break;
             }
-            checks.extend(more.into_iter().map(|check| (id(&check), check)));
+            checks.extend(more.into_iter().map(|check| (check.object.key(), check)));
             keys.extend(self.garbage.pop());
         }
-        Group { keys, checks: checks.into_values().collect(), ..Group::default() }
+        self.group.checks = checks.into_values().collect();
     }
 
     /// Sends the group's next deletions. An object that is not cleared waits for the next round.
@@ -263,6 +263,7 @@ impl Sweeper {
     }
 
     fn begin_round(&mut self, now: Mono, interval_ms: u64) {
+        self.group = Group::default();
         if self.full_due <= now {
             self.full_due = now.after_ms(FULL_INTERVALS * interval_ms);
             self.dirty.extend(ALL.map(String::from));

@@ -85,7 +85,7 @@ impl<'a> Judge<'a> {
     }
 
     pub fn successors(self, metadata: &Metadata, key: &str) -> Successors {
-        Successors::of(metadata, key, self.chunk_bytes_max)
+        Successors::of(metadata, self.schedule, key, self.chunk_bytes_max)
     }
 
     pub fn verdict(self, metadata: &Metadata, key: &str) -> Verdict {

@@ -83,10 +83,8 @@ impl World {
         let chunk =
             store.listing.chunks_from(place, offset).first().filter(|c| c.name.base.0 <= offset)?;
         let successor = chunk.name.key(place);
-        // A tail needs only the footers of its successors, and a void upload promises nothing.
-        let is_due = store.ever_listed.contains(key)
-            || Kind::Tail.has(key)
-                && store.bucket.objects.get(&successor).is_none_or(|o| o.is_empty());
+        // A void upload promises nothing.
+        let is_due = store.ever_listed.contains(key) || Kind::Tail.has(key);
         let read_at = store.evidence.intact_at.get(&successor).copied().unwrap_or(0);
         let is_race = self.now < read_at + RACE
             || self.was_store_troubled(read_at)

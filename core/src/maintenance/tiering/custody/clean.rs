@@ -7,7 +7,8 @@ use super::job::Next;
 use super::owner::list;
 use crate::base::store_status::StoreReply;
 use crate::maintenance::tiering::batch::BATCH_MAX;
-use crate::maintenance::tiering::scrub::{Check, Damage, Finding, Object, Part};
+use crate::maintenance::tiering::scrub::{Check, Damage, Finding, Object};
+use crate::maintenance::tiering::successors::next_reads;
 use crate::maintenance::tiering::verdict::{Judge, Verdict};
 use crate::metadata::Metadata;
 use crate::metadata::remote::{CHUNK_PREFIX, CUT_PREFIX, POINT_PREFIX};
@@ -54,11 +55,14 @@ impl Clean {
             return self.more += 1;
         }
         self.spared.extend(ChunkName::parse(&key).filter(|id| metadata.fate(id.0, id.1).is_some()));
-        for Check { object, .. } in judge.successors(metadata, &key).checks {
-            if judge.losses().has(object) {
-                self.lacks_point |= matches!(object, Object::Point(_));
-            } else {
-                self.checks.insert(object.key(), Check::new(object, Part::Summary));
+        for check in judge.successors(metadata, &key).checks {
+            match check.object {
+                // The disks have its records, and the next point may replace it during the job.
+                Object::Tail(..) => {}
+                object if judge.losses().has(object) => {
+                    self.lacks_point |= matches!(object, Object::Point(_));
+                }
+                object => _ = self.checks.insert(object.key(), check),
             }
         }
         self.keys.push(key);
@@ -78,14 +82,14 @@ impl Clean {
         }
     }
 
-    pub fn next(&mut self, metadata: &Metadata, job: u64) -> Next {
+    pub fn next(&mut self, metadata: &Metadata, job: u64, chunk_bytes_max: u64) -> Next {
         match self.stage {
             Stage::New => {
                 self.stage = Stage::Listing;
                 Next::Send(vec![list(CUT_PREFIX, None), list(CHUNK_PREFIX, None)])
             }
             Stage::Listing if !self.checks.is_empty() => {
-                Next::Send(self.checks.values().map(Check::request).collect())
+                Next::Send(next_reads(self.checks.values(), chunk_bytes_max))
             }
             Stage::Listing => {
                 // Until it is replaced, only these objects may allow a restore.

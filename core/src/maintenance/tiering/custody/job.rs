@@ -109,7 +109,9 @@ impl Job {
             Task::Clean(_) if judge.is_none() => Err("the controller has lost the store".into()),
             _ if !self.queue.is_empty() => Ok(Next::Send(Vec::new())),
             Task::Move(task) => task.next(&replicas.metadata, self.id),
-            Task::Clean(task) => Ok(task.next(&replicas.metadata, self.id)),
+            Task::Clean(task) => {
+                Ok(task.next(&replicas.metadata, self.id, cx.local.limits.chunk_bytes_max))
+            }
         };
         match next {
             Ok(Next::Send(requests)) => self.send(replicas, requests),

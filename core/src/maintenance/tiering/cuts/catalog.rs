@@ -5,22 +5,27 @@ use super::writer::SLICE_BYTES;
 use crate::context::Context;
 use crate::maintenance::tiering::Warning;
 use crate::metadata::Metadata;
-use crate::metadata::remote::{CutEntry, CutHeader, CutId};
+use crate::metadata::remote::{ChunkId, CutEntry, CutHeader, CutId};
 use crate::replicas::Replicas;
 use crate::replicas::remote::{CutTask, Purpose};
 use crate::seam::store::{StoreErrorKind, StoreOk, StoreRequest, StoreResult};
 use bytes::{Buf, BytesMut};
 use sordini_btree::BTreeMap;
-use sordini_log::Epoch;
+use sordini_log::{Epoch, Offset};
+use std::collections::VecDeque;
 
 /// A cut that was missing or corrupt so often is not read again.
 const STRIKES_MAX: u8 = 3;
+/// The ends of tails are remembered for so many dropped cuts.
+const DROPPED_MAX: usize = 4;
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Catalog {
     strikes: BTreeMap<CutId, u8>,
     indexes: BTreeMap<CutId, Index>,
+    /// Where the tails of the last dropped cuts end, which their keys do not tell.
+    dropped: VecDeque<BTreeMap<ChunkId, Offset>>,
     loading: Option<Loading>,
     warning: Warning,
 }
@@ -50,6 +55,11 @@ impl Catalog {
         metadata.kept_cuts().cuts.iter().rfind(|cut| !self.is_lost(cut.id)).copied()
     }
 
+    /// The end of a tail that a recently dropped cut has named.
+    pub fn end_of_dropped(&self, tail: ChunkId) -> Option<Offset> {
+        self.dropped.iter().find_map(|ends| ends.get(&tail)).copied()
+    }
+
     fn is_lost(&self, id: CutId) -> bool {
         self.strikes.get(&id) >= Some(&STRIKES_MAX)
     }
@@ -62,6 +72,13 @@ impl Catalog {
     pub fn insert(&mut self, metadata: &Metadata, id: CutId, index: Index) {
         self.indexes.insert(id, index);
         let is_kept = |id: &CutId| metadata.kept_cuts().cuts.iter().any(|cut| cut.id == *id);
+        for (_, index) in self.indexes.iter().filter(|(id, _)| !is_kept(id)) {
+            let ends = index.iter().flat_map(|(place, entry)| {
+                entry.tail.iter().map(|chunk| ((*place, chunk.name), chunk.next))
+            });
+            self.dropped.push_front(ends.collect());
+        }
+        self.dropped.truncate(DROPPED_MAX);
         self.indexes.retain(|id, _| is_kept(id));
         self.strikes.retain(|id, _| is_kept(id));
     }

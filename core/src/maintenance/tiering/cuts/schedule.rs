@@ -18,7 +18,7 @@ use crate::peers::frame::{CutBody, CutMessage};
 use crate::replicas::Replicas;
 use crate::replicas::remote::{CutTask, Purpose};
 use crate::seam::store::{StoreRequest, StoreResult};
-use sordini_log::{Epoch, Mono};
+use sordini_log::{Epoch, Mono, Offset};
 use sordini_marks::Mark;
 
 /// The longest pause of commits at first, and after attempts for which that was too short, ms.
@@ -282,6 +282,17 @@ impl Schedule {
         let mut kept = metadata.kept_cuts().cuts.iter().rev().take(count);
         kept.any(|cut| self.catalog.get(cut.id).is_none_or(names))
             || self.attempt.as_ref().is_some_and(|attempt| names(&attempt.index))
+    }
+
+    /// A partition's tail in the newest kept cut.
+    pub fn newest_tail(&self, metadata: &Metadata, place: PartitionId) -> &[Chunk] {
+        let entry = self.catalog.newest(metadata).and_then(|index| index.get(&place));
+        entry.map_or(&[], |entry| &entry.tail)
+    }
+
+    /// The end of a tail that no cut names any more, if this controller remembers it.
+    pub fn end_of_dropped(&self, place: PartitionId, name: ChunkName) -> Option<Offset> {
+        self.catalog.end_of_dropped((place, name))
     }
 
     fn heartbeat(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>, owns_store: bool) {

@@ -150,10 +150,6 @@ impl Check {
         Check { strikes: 1, ..Check::new(object, part) }
     }
 
-    pub fn is_whole(&self) -> bool {
-        matches!(self.part, Part::Whole)
-    }
-
     pub fn request(&self) -> StoreRequest {
         let (at, len) = match self.part {
             Part::Summary => self.object.summary(),
