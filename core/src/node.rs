@@ -28,7 +28,7 @@ pub use compat::*;
 pub(crate) use lending::Lent;
 pub use tiering::TieringStatus;
 
-use crate::admission::{Admission, StopLease};
+use crate::admission::{Admission, DiskProbe, StopLease};
 use crate::auth::confidence::Confidence;
 use crate::auth::renewal::Renewal;
 use crate::base::ConnId;
@@ -74,6 +74,7 @@ pub struct Node {
     pub(crate) replicas: Replicas,
     admission: Admission,
     stop_lease: StopLease,
+    disk_probe: DiskProbe,
     pub(crate) controller: Controller,
     pub(crate) coordinators: Coordinators,
     maintenance: Maintenance,
@@ -107,6 +108,7 @@ impl Node {
             confidence: Confidence::default(),
             admission: Admission::default(),
             stop_lease: StopLease::default(),
+            disk_probe: DiskProbe::default(),
             controller: Controller::new(),
             coordinators: Coordinators::default(),
             maintenance: Maintenance::default(),

@@ -5,12 +5,14 @@
 //! it, since any one of them may be the only one to know that its directory is stale. Peers that
 //! do not respond are waited for only briefly, or no node could restart while another is down.
 
+mod disk_probe;
 mod fencing;
 mod levels;
 mod membership;
 mod stop_lease;
 
 pub use crate::context::UNSUPPORTED_LEVEL;
+pub(crate) use disk_probe::{DiskProbe, reported_condition};
 pub use fencing::CONFLICT;
 pub(crate) use fencing::diverged_metadata;
 pub(crate) use levels::{enforce_level, is_supported};

@@ -7,7 +7,7 @@
 
 mod quorums;
 
-use super::Admission;
+use super::disk_probe::is_synced;
 use crate::base::Condition;
 use crate::context::Context;
 use crate::metadata::FeatureLevel;
@@ -227,7 +227,6 @@ impl StopLease {
     /// Handles a peer's message.
     pub fn on_message(
         &mut self,
-        admission: &Admission,
         replicas: &mut Replicas,
         cx: &mut Context<'_, '_>,
         from: NodeId,
@@ -244,12 +243,13 @@ impl StopLease {
                 if let Some(promise) = self.promise.as_mut().filter(|it| is_same(it)) {
                     promise.until = until;
                 } else if self.make_way(replicas, cx, from, round) {
-                    let probe = replicas.store_directory_history(&admission.history);
+                    let probe = replicas.probe_disk();
                     self.promise = Some(Promise { to: from, process, round, until, probe });
                 }
-                let durable = mutant!(J22, replicas.storage().durable(), GroupSeq(u64::MAX));
                 let response = match self.promise.filter(is_same) {
-                    Some(promise) if promise.probe <= durable => StopMessage::Promise(round),
+                    Some(promise) if is_synced(replicas, promise.probe) => {
+                        StopMessage::Promise(round)
+                    }
                     _ => StopMessage::Refusal(round),
                 };
                 cx.peers.say(from, &Frame::Stop(response), &[]);
@@ -265,7 +265,7 @@ impl StopLease {
                     round.promises.insert((from, process));
                 }
             }
-            StopMessage::Refusal(_) => {}
+            StopMessage::Refusal(_) | StopMessage::Probe(_) | StopMessage::Synced(_) => {}
         }
     }
 

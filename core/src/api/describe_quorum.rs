@@ -10,7 +10,8 @@
 use super::refusal::Refusal;
 use super::{Stop, needs_controller};
 use crate::acl::Operation;
-use crate::base::{Call, Condition};
+use crate::admission::reported_condition;
+use crate::base::{Call, Condition, Need};
 use crate::metadata::settings::elements;
 use crate::metadata::topics::METADATA_TOPIC;
 use crate::node::{Node, TurnContext};
@@ -18,7 +19,7 @@ use crate::partition::replica::TICK_MS;
 use crate::waits::Served;
 use bytes::Bytes;
 use sordini_btree::BTreeSet;
-use sordini_log::{LogId, Room};
+use sordini_log::LogId;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::ReplicaId;
 use sordini_wire::error::ErrorCode;
@@ -30,8 +31,14 @@ use sordini_wire::primitive::{Str, Uuid};
 use sordini_wire::table::UnknownTags;
 
 /// A tagged field with which `sordini cluster` asks for more. The response then has the number of
-/// topics (u64) under this tag, and each live replica the [`Condition`] of its node (u8).
+/// topics (u64) under this tag, and each live replica the [`Condition`] of its node (u8). The
+/// controller first has the nodes sync their journals, so an idle one shows a hung disk too.
 pub const HEALTH_TAG: u32 = 10_000;
+
+/// The first pause of a request that waits for the disk probe, ms.
+const PROBE_POLL_MS: u64 = 5;
+/// Every probe ends earlier. Only a request that its forwarder cannot repeat seems to be so old.
+const PROBE_WAIT_MS: u64 = 60_000;
 
 /// The name of the peer port, unless `controller.listener.names` gives one.
 const PEER_LISTENER: &str = "CONTROLLER";
@@ -60,11 +67,13 @@ pub fn handle(
         needs_controller(node)?;
     }
     let wants_health = request.unknown_tags.as_slice().iter().any(|one| one.tag == HEALTH_TAG);
+    let is_probed = wants_health && node.replicas.is_controller();
+    let hung = if is_probed { probe_disks(node, ctx)? } else { Vec::new() };
     let mut topics = Vec::new();
     for topic in super::distinct(request.topics, |topic| topic.topic_name.clone()) {
         let asked = super::distinct(topic.partitions, |partition| partition.partition_index);
         let describe = |index: i32| match *topic.topic_name == *METADATA_TOPIC && index == 0 {
-            true => quorum(node, ctx, wants_health),
+            true => quorum(node, ctx, wants_health, &hung),
             false => unknown(index),
         };
         topics.push(QuorumTopic {
@@ -120,12 +129,15 @@ fn health(data: Option<Bytes>) -> UnknownTags {
     tags
 }
 
-fn condition(node: &Node, id: &ReplicaId) -> Option<Condition> {
-    match id.node == node.me() {
-        true if node.local.is_clustered() => Some(node.replicas.health.condition()),
-        true if node.room() == Room::ReadOnly => Some(Condition::DiskFull),
-        true => Some(Condition::Healthy),
-        false => node.peers().condition(id.node),
+/// Waits for the disk probe. Returns the nodes that have failed it.
+fn probe_disks(node: &mut Node, ctx: &mut TurnContext<'_>) -> Result<Vec<NodeId>, Stop> {
+    let stalled_ms = ctx.request.stalled_ms;
+    match node.probe_disks(ctx) {
+        None if stalled_ms < PROBE_WAIT_MS => Err(Stop::Until {
+            need: Need::Told { log: LogId::METADATA },
+            wait_ms: stalled_ms + stalled_ms.clamp(PROBE_POLL_MS, TICK_MS),
+        }),
+        hung => Ok(hung.unwrap_or_default()),
     }
 }
 
@@ -139,7 +151,12 @@ fn unknown(partition_index: i32) -> QuorumPartition {
     }
 }
 
-fn quorum(node: &Node, ctx: &TurnContext<'_>, wants_health: bool) -> QuorumPartition {
+fn quorum(
+    node: &Node,
+    ctx: &TurnContext<'_>,
+    wants_health: bool,
+    hung: &[NodeId],
+) -> QuorumPartition {
     let replica = &node.replicas.partition(LogId::METADATA).replicated.replica;
     let (me, end, now_ms) = (replica.me(), replica.log().end(), ctx.now.wall.0);
     let describe = |id: &ReplicaId| {
@@ -151,7 +168,11 @@ fn quorum(node: &Node, ctx: &TurnContext<'_>, wants_health: bool) -> QuorumParti
             (_, Some(held)) => (held as i64, now_ms - quiet_ms),
             (_, None) => (-1, -1),
         };
-        let condition = condition(node, id).filter(|_| wants_health);
+        let condition = match hung.contains(&id.node) {
+            true => Some(Condition::Stalled),
+            false => reported_condition(&node.replicas, &node.local, node.peers(), id.node),
+        };
+        let condition = condition.filter(|_| wants_health);
         let mut directory = [0; 16];
         directory[..8].copy_from_slice(&id.life.to_be_bytes());
         ReplicaState {

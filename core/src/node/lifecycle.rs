@@ -141,9 +141,19 @@ impl Node {
         from: NodeId,
         message: StopMessage,
     ) {
-        let Node { stop_lease, admission, replicas, local, peers, waits, rng, .. } = self;
+        let Node { stop_lease, disk_probe, replicas, local, peers, waits, rng, .. } = self;
         let mut cx = Context { local, peers, waits, rng, turn: ctx };
-        stop_lease.on_message(admission, replicas, &mut cx, from, message);
+        match message {
+            StopMessage::Probe(round) => disk_probe.on_probe(replicas, &mut cx, from, round),
+            StopMessage::Synced(round) => disk_probe.on_synced(from, round),
+            _ => stop_lease.on_message(replicas, &mut cx, from, message),
+        }
+    }
+
+    /// See [`DiskProbe::poll`](crate::admission::DiskProbe::poll).
+    pub(crate) fn probe_disks(&mut self, ctx: &mut TurnContext<'_>) -> Option<Vec<NodeId>> {
+        let Node { disk_probe, replicas, local, peers, waits, rng, .. } = self;
+        disk_probe.poll(replicas, &mut Context { local, peers, waits, rng, turn: ctx })
     }
 
     /// Begins the shutdown, in a cluster by transferring all leaderships.

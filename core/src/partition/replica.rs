@@ -447,6 +447,11 @@ impl Partition {
         self.replicated.keep(self.log, storage)
     }
 
+    /// Stores the hard state again, unchanged. It is durable with the returned group.
+    pub(crate) fn store_again(&self, storage: &mut Storage) -> GroupSeq {
+        self.replicated.keep(self.log, storage)
+    }
+
     /// The log is durable up to `end` on this node.
     pub fn synced(&mut self, end: Offset, storage: &mut Storage) {
         self.replicated.synced = end;

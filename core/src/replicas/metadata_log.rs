@@ -256,6 +256,12 @@ impl Replicas {
         partition.store_history(history.encode(), &mut self.store.storage)
     }
 
+    /// Makes a journal write that changes nothing. Returns the commit batch that has it.
+    pub(crate) fn probe_disk(&mut self) -> GroupSeq {
+        let partition = self.partitions.get(&LogId::METADATA).expect("there from the start");
+        partition.store_again(&mut self.store.storage)
+    }
+
     /// Whether the metadata here have caught up with the controller's high watermark.
     pub(crate) fn has_current_metadata(&self, peers: &Peers) -> bool {
         let replica = &self.partition(LogId::METADATA).replicated.replica;

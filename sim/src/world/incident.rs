@@ -6,10 +6,14 @@
 
 mod remedies;
 
+use super::command::describe;
+use super::statements::{CHECK, STATEMENTS};
 use super::{Actor, Death, Kind, World};
 use crate::failure::Failure;
 use crate::fault::NEVER;
 use crate::heap::{MS, Nanos, SECOND};
+use sordini_core::metadata::{FeatureLevel, NodeId};
+use sordini_log::LogId;
 
 /// How long all workloads go on: a failover, and some operations after it.
 const ENDURED: Nanos = 1500 * MS;
@@ -39,6 +43,7 @@ impl World {
         }
         self.in_fork(|fork| {
             fork.heal_all_but(&incidents);
+            incidents.iter().try_for_each(|one| fork.check_hang_reported(*one))?;
             fork.endure()?;
             fork.in_fork(World::check_outage_reported)?;
             fork.apply_remedies(&incidents)
@@ -62,6 +67,45 @@ impl World {
             (0..self.strikes.len() as u32).filter(|n| incidents.iter().all(|i| i.strike != *n));
         others.for_each(|n| self.mend(n));
         (0..self.scenario.nodes).for_each(|id| self.boot(id));
+    }
+
+    /// A hung disk fails the first `cluster check`, even if nothing has been written to it since.
+    fn check_hang_reported(
+        &mut self,
+        Incident { node, fault, .. }: Incident,
+    ) -> Result<(), Failure> {
+        // Earlier releases take no part in the disk probe.
+        let is_probed = self
+            .nodes
+            .iter()
+            .all(|node| node.shard.node().config().feature_level_max >= FeatureLevel::STOP_LEASE.0);
+        let is_hung = fault == "sync_hangs" && self.nodes[node as usize].syncs_stuck > 0;
+        let Some(controller) = self.leader(LogId::METADATA).filter(|_| is_probed && is_hung) else {
+            return Ok(());
+        };
+        let metadata_log = &controller.shard.node().partitions()[&LogId::METADATA];
+        let members = &metadata_log.replicated.replica.hard().configuration;
+        let hung = self.nodes[node as usize].shard.node().me();
+        let voters: Vec<NodeId> = members.voters.iter().map(|voter| voter.node).collect();
+        // An operator may remove the node. A mirror's commands may have left a probe to reuse.
+        let has_operator =
+            self.scenario.text.contains("operator") || self.scenario.mirror.is_some();
+        if !voters.contains(&hung) || has_operator {
+            return Ok(());
+        }
+        let is_needed = voters.len() <= 3 && voters.len() == self.nodes.len();
+        let other = voters.iter().find(|voter| is_needed && **voter != hung);
+        let can_stop = other.map(|other| format!("{CHECK} --can-stop {}", other.0));
+        can_stop.into_iter().chain([CHECK.to_owned()]).try_for_each(|line| {
+            self.in_fork(|fork| {
+                let exit = fork.command(&line)?;
+                if exit.code == 0 {
+                    let what = format!("node {node}'s disk hangs, but {}", describe(&line, &exit));
+                    return Err(Failure::new(STATEMENTS, what));
+                }
+                Ok(())
+            })
+        })
     }
 
     /// Whoever is waiting after the failover must advance, if the healthy nodes suffice.

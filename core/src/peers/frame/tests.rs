@@ -173,6 +173,8 @@ fn all() -> Vec<Frame> {
         Frame::Stop(StopMessage::Release(6)),
         Frame::Stop(StopMessage::Promise(7)),
         Frame::Stop(StopMessage::Refusal(8)),
+        Frame::Stop(StopMessage::Probe(9)),
+        Frame::Stop(StopMessage::Synced(10)),
         Frame::Store(StoreView { process: 1, token: 2, result: (3, true), ..Default::default() }),
         Frame::Listeners(Listeners(vec![("IN".into(), Endpoint { host: "a".into(), port: 1 })])),
         Frame::Leader(LeaderReport { log, epoch: 5, version: 2, isr: vec![NodeId(1), NodeId(3)] }),
