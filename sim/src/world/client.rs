@@ -147,6 +147,11 @@ impl Client {
         self.load.is_finished()
     }
 
+    /// See [`Load::listens`].
+    pub(super) fn listens(&self) -> bool {
+        self.load.listens()
+    }
+
     /// See [`Load::moves_leaders`].
     pub fn moves_leaders(&self) -> bool {
         self.load.moves_leaders()

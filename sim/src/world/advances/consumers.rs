@@ -140,7 +140,7 @@ pub(in crate::world) fn has_records(data: &PartitionData) -> bool {
     data.records.as_ref().is_some_and(|records| records.contiguous().is_none_or(|b| !b.is_empty()))
 }
 
-fn is_redirected(data: &PartitionData) -> bool {
+pub(super) fn is_redirected(data: &PartitionData) -> bool {
     data.error_code != 0 || data.preferred_read_replica >= 0 || data.diverging_epoch.end_offset >= 0
 }
 

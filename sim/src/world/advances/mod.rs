@@ -15,13 +15,14 @@
 //! | `logs` | partitions, followers, markers, cleaners, uploads, recovery points | the replicas |
 //!
 //! A client that thinks or pauses is not charged, so workloads declare nothing. Backups run on
-//! a fork, and have their own observer (`backup/stall.rs`).
+//! a fork, and have their own observer (`backup/stall.rs`). The wire is also shown to [`protocol`].
 
 mod calm;
 mod clients;
 mod consumers;
 mod logs;
 mod members;
+mod protocol;
 mod queues;
 mod tap;
 
@@ -157,6 +158,7 @@ pub struct Advances {
     groups: members::Groups,
     queues: queues::Queues,
     logs: logs::Logs,
+    protocol: protocol::Protocol,
 }
 
 /// One look at the world.

@@ -1,6 +1,6 @@
 //! Pairs the requests and responses of each client connection, and shows them to the observers.
 
-use super::{Advances, consumers, queues};
+use super::{Advances, consumers, protocol, queues};
 use crate::failure::Failure;
 use crate::heap::Nanos;
 use crate::world::World;
@@ -61,6 +61,7 @@ pub(super) struct Tap {
     splitter: FrameSplitter,
     pub fetches: consumers::Session,
     pub shares: queues::Session,
+    told: protocol::FetchSession,
 }
 
 impl World {
@@ -105,6 +106,10 @@ impl World {
             // Those before it had `acks=0`.
             let request = tap.pending.drain(..=index).next_back().expect("just found");
             let exchange = Exchange { request: &request, response: frame.freeze() };
+            // Malformed requests cannot be paired with their responses.
+            if client.is_none_or(|id| self.clients[id as usize].listens()) {
+                state.protocol.on_exchange(&mut tap.told, &exchange)?;
+            }
             tap.fetches.on_exchange(self, &exchange)?;
             state.queues.on_exchange(self, &mut tap.shares, &exchange);
             state.groups.on_exchange(self.now, &exchange)?;
