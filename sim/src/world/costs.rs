@@ -11,12 +11,15 @@ use crate::cost::{BOUNDS, COUNTS, Costs, Count, Measure, Peak, Totals};
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::marks::Mark;
+use bytes::Bytes;
 use sordini_btree::BTreeMap;
 use sordini_core::metadata::remote::ChunkName;
+use sordini_core::peers::frame::Frame;
 use sordini_core::seam::store::{StoreOk, StoreRequest, StoreResult};
 use sordini_core::seam::{Body, ConnId, Lane, Part};
 use sordini_log::disk::{DiskOk, DiskResult, FileName, LogFile, OpKind};
 use sordini_log::{LogId, Offset, SegmentName};
+use sordini_raft::consensus;
 use sordini_wire::message::Message;
 use sordini_wire::message::fetch::FetchRequest;
 use sordini_wire::message::produce::ProduceRequest;
@@ -26,6 +29,8 @@ use sordini_wire::message::share_fetch::ShareFetchRequest;
 const MEMORY_TURNS: u64 = 8;
 /// A byte that a node sends pays for so many that it has read.
 const READS_PER_BYTE_SENT: u64 = 2;
+/// A replica reads at least a page to answer a request for corrupt records, however few they are.
+const PAGE_BYTES: u64 = 4096;
 /// A log counts as this much larger, for the reads of single batches in a tiny one.
 const LOG_BYTES_MORE: u64 = 1000;
 
@@ -111,6 +116,23 @@ impl Transfer {
     }
 }
 
+/// How many of these frames bring records for another replica's repair.
+fn count_repair_responses(mut frames: &[u8]) -> u64 {
+    let mut count = 0;
+    while let Some((len, rest)) = frames.split_first_chunk()
+        && let Some((frame, rest)) = rest.split_at_checked(u32::from_be_bytes(*len) as usize)
+    {
+        frames = rest;
+        if let Ok(Frame::Log { message, batches, .. } | Frame::TieredLog { message, batches, .. }) =
+            Frame::read(Bytes::copy_from_slice(frame))
+        {
+            let is_response = matches!(message.body, consensus::Body::Answer { .. });
+            count += u64::from(is_response && !batches.is_empty());
+        }
+    }
+    count
+}
+
 impl Meter {
     fn observe(&mut self, measure: Measure, spent: u64, allowed: u64, scene: Scene) {
         let (peak, known) = (Peak { spent, allowed, seed: 0 }, &mut self.peaks[measure as usize]);
@@ -186,10 +208,12 @@ impl World {
     }
 
     /// A node sends to another one, behind `queued` bytes that have not arrived.
-    pub(super) fn count_message(&mut self, node: u32, lane: Lane, len: u64, queued: u64) {
-        let meter = &mut self.meter;
+    pub(super) fn count_message(&mut self, node: u32, lane: Lane, frames: &[u8], queued: u64) {
+        let has_damage = self.nodes.iter().any(|node| !node.damaged.is_empty());
+        let pages = if has_damage { count_repair_responses(frames) } else { 0 };
+        let (meter, len) = (&mut self.meter, frames.len() as u64);
         meter.totals[Count::Messages] += 1;
-        *meter.sent.entry(node).or_default() += len;
+        *meter.sent.entry(node).or_default() += len + pages * PAGE_BYTES / READS_PER_BYTE_SENT;
         if lane == Lane::Records {
             meter.totals[Count::Replicated] += len;
             meter.largest_message = meter.largest_message.max(len);
@@ -317,8 +341,10 @@ impl World {
             return;
         }
         let stored = storage.segments(log).iter().map(|segment| segment.bytes).sum::<u64>();
-        // A new consumer, leader or process has nothing of what was read before.
-        let reasons = self.meter.consumers + self.count_upsets();
+        // A new consumer, leader or process has nothing of what was read before, and a read that
+        // finds corruption is repeated without that range.
+        let reasons =
+            self.meter.consumers + self.count_upsets() + self.marks.of(Mark::MarkedFaulty);
         let sent = self.meter.sent.get(&node).copied().unwrap_or(0);
         let replica = self.meter.replicas.entry((node, log)).or_default();
         let (sent_before, reasons_before) = std::mem::replace(&mut replica.seen, (sent, reasons));
@@ -327,14 +353,8 @@ impl World {
         let (unsent, size) = (replica.unsent, stored.max(replica.appended).max(len));
         // A chunk, a tail, a client and each follower may have a read in flight.
         let readers = 2 + self.nodes.len() as u64;
-        // A replica that repairs a segment asks for each corrupt range by itself.
-        let has_many_readers =
-            self.lively || self.nodes.iter().any(|node| node.damaged.contains_key(&log));
-        let (measure, times) = if has_many_readers {
-            (Measure::Rereads, 100)
-        } else {
-            (Measure::LoneRereads, readers)
-        };
+        let (measure, times) =
+            if self.lively { (Measure::Rereads, 100) } else { (Measure::LoneRereads, readers) };
         let scene = Scene { at: self.now, node: Some(node), log: Some(log) };
         self.meter.observe(measure, unsent, times * (size + LOG_BYTES_MORE), scene);
     }

@@ -259,7 +259,7 @@ impl World {
         }
         if let Some(wire) = self.wires.all.get(&conn.0) {
             let (from, lane, queued) = (wire.from.0, wire.lane, wire.queued);
-            self.count_message(from, lane, bytes.len() as u64, queued);
+            self.count_message(from, lane, &bytes, queued);
         }
         self.push_piece(conn.0, Piece::Bytes(bytes));
         self.fill_send_buffer(conn.0);
