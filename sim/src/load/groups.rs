@@ -11,7 +11,7 @@ mod committer;
 mod requests;
 
 use super::membership::{LOSES, Losses, Membership, STALLS, Stalls};
-use super::{Ask, Asked, ClientContext, Load, Outcome, RECONNECTS, Row, wire};
+use super::{Ask, Asked, ClientContext, Load, Outcome, RECONNECTS, Row, offsets, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
@@ -47,6 +47,7 @@ pub const ROW: Row = Row {
         ("mixed", "false", "share the group with consumer_groups clients"),
         ("settles", "", "members never crash or pause, and are assigned within this time"),
         ("transactional", "0", "percentage of commits in a transaction"),
+        ("reads_back", "false", "fetch stable offsets after each transaction"),
         ("lists", "false", "commit all assigned partitions in one request"),
         LOSES,
         STALLS,
@@ -63,6 +64,8 @@ enum Act {
     Commit(i64),
     /// The same in a transaction.
     Transact(i64),
+    /// Fetch the group's offsets with `require_stable`, while the markers may still be under way.
+    ReadBack,
     /// Say that it is alive.
     Beat,
     /// Leave the group.
@@ -93,6 +96,7 @@ struct Member {
     is_static: bool,
     protocol: Protocol,
     transactional_percent: u64,
+    reads_back: bool,
     lists: bool,
     /// How long a rebalance may take, and since when it has waited for one.
     settles: Option<Nanos>,
@@ -135,6 +139,7 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         is_static,
         protocol: if is_mixed { Protocol::Consumer } else { Protocol::Opaque },
         transactional_percent: params.number("transactional", 0..101)?.unwrap_or(0),
+        reads_back: params.flag("reads_back")?.unwrap_or(false),
         lists: params.flag("lists")?.unwrap_or(false),
         settles: params.time("settles")?,
         waits_since: None,
@@ -163,6 +168,7 @@ fn draw(chance: &mut Chance) -> Table {
         session = chance.pick(&["100ms", "1s", "3s"]),
         rebalance = chance.pick(&["50ms", "500ms", "3s"]),
         transactional = chance.pick(&[0, 0, 30]),
+        reads_back = true,
         lists = chance.odds(1, 2),
         stalls = chance.pick(&[0, 0, 3]),
         reconnects = chance.odds(1, 2),
@@ -220,6 +226,9 @@ impl Load for Member {
             return Some(ask);
         }
         Some(match &self.stage {
+            _ if act == Act::ReadBack => {
+                ctx.ask(&offsets::fetch_stable(ctx.ledger, self.group), 8, 0)
+            }
             Stage::Lost => self.ask_coordinator(ctx),
             Stage::Out => self.ask_join(ctx),
             Stage::Joined(_) => self.ask_sync(ctx),
@@ -252,10 +261,11 @@ impl Load for Member {
             if !was_ending || self.committer.must_end() {
                 return Ok(outcome);
             }
-            self.act = None;
+            self.act = self.reads_back.then_some(Act::ReadBack);
             return Ok(Outcome::Success);
         }
         match asked.key {
+            _ if self.act == Some(Act::ReadBack) => self.read_back(ctx, asked, answer),
             FindCoordinatorRequest::API_KEY => self.found(ctx, asked, answer),
             JoinGroupRequest::API_KEY => self.joined(ctx, asked, answer),
             SyncGroupRequest::API_KEY => self.synced(ctx, asked, answer),
@@ -525,6 +535,22 @@ impl Member {
             self.positions.insert(index, offset.max(0));
         }
         self.stage = Stage::Working;
+        Ok(Outcome::Step)
+    }
+
+    /// It follows a coordinator that has moved, and so meets the pending offsets of a loaded log.
+    fn read_back(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        asked: &Asked,
+        answer: &mut Reader,
+    ) -> Result<Outcome, Failure> {
+        match offsets::found(wire::decoded(answer, asked.version)?) {
+            Ok(found) => offsets::record(ctx.ledger, self.group, &found, true, (asked.at, ctx.now)),
+            Err(code @ 14..=16) => return Ok(Outcome::Unknown(code)),
+            Err(code) => _ = ctx.outcome(asked, code)?,
+        }
+        self.act = None;
         Ok(Outcome::Step)
     }
 
