@@ -426,7 +426,13 @@ impl Disk for Machine<'_> {
         if scenario.tool == Some(Tool::BackupData) && to.to_string_lossy().ends_with(".index") {
             self.pass(TRIPS_PER_FILE * scenario.pace.net);
         }
-        self.files.rename(from, to)
+        self.files.rename(from, to)?;
+        if scenario.tool == Some(Tool::BackupData)
+            && let Some(dir) = to.to_string_lossy().strip_suffix("/checkpoint/current")
+        {
+            self.check_origins(Path::new(dir)).unwrap_or_else(|failure| self.fail(failure));
+        }
+        Ok(())
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {

@@ -5,13 +5,16 @@ use super::audit::{Key, decided_compaction};
 use super::failure;
 use super::host::Machine;
 use crate::failure::Failure;
+use crate::ledger::{Part, RecordId};
 use crate::world::replica_audit;
+use bytes::Bytes;
 use sordini_backup::disk::Disk;
 use sordini_btree::BTreeMap;
 use sordini_core::metadata::TopicId;
 use sordini_core::partition::marker_of;
 use sordini_log::LogId;
-use sordini_wire::batch::{Batch, BatchBuilder, Marker, walk};
+use sordini_log::checkpoint::Checkpoint;
+use sordini_wire::batch::{Batch, BatchBuilder, Marker, split, walk};
 use sordini_wire::codec::Codec;
 use std::fmt::Write;
 use std::ops::Range;
@@ -70,6 +73,32 @@ impl Machine<'_> {
             is_records.then_some(Segment { path, partition, has_twin, may_vanish: true })
         };
         files.filter_map(segment).collect()
+    }
+
+    /// Each topic in a data directory has only records that were sent to it. A comparison with the
+    /// broker cannot tell that of a topic which has been recreated since.
+    pub fn check_origins(&self, dir: &Path) -> Result<(), Failure> {
+        let (files, ledger) = (self.files.contents(dir), &self.world.borrow().ledger);
+        let read = |path: PathBuf| files.get(&path).map(|bytes| Bytes::copy_from_slice(bytes));
+        let checkpoint = Checkpoint::decode(read("checkpoint/current".into()).unwrap_or_default())
+            .map_err(|error| failure(format!("{}: {error}", dir.display())))?;
+        for log in &checkpoint.logs {
+            let Some(topic) = ledger.incarnations.find(log.topic_id) else { continue };
+            let part = Part { topic: topic.topic, partition: log.partition as i32 };
+            for segment in &log.segments {
+                let path = Path::new(&*log.dir.name).join(format!("{}.log", segment.name()));
+                let mut bytes = read(path).unwrap_or_default();
+                bytes.truncate(segment.bytes as usize);
+                for batch in split(bytes).unwrap_or_default() {
+                    let records = batch.records(1 << 20).into_iter().flatten().flatten();
+                    let mut sent = records.filter_map(|r| ledger.of(RecordId::of(&r.value?)?));
+                    if let Some(sent) = sent.find(|sent| !ledger.belongs(sent.part, part)) {
+                        return Err(failure(format!("the copy of {topic:?} has {sent:?}")));
+                    }
+                }
+            }
+        }
+        Ok(())
     }
 
     /// The directories that the nodes would leave if they were killed now.
