@@ -33,7 +33,9 @@ pub struct Deletions {
     pub start: i64,
     /// The highest that DeleteRecords has asked for.
     pub requested: i64,
-    /// The topic's `retention.bytes`.
+    /// Whether the topic has `retention.bytes`.
+    pub has_size_limit: bool,
+    /// Its value.
     pub size_limit: Option<u64>,
     /// The highest offset from which on a replica has ever stored so many bytes.
     pub oversized_below: i64,

@@ -1,8 +1,8 @@
 //! A table whose topic is `compact,delete`: retention and DeleteRecords take its oldest keys.
 //!
 //! A reader first looks up the log start offset. A key whose latest value lies below that has none,
-//! and every other key must be as without deletions. Retention by size is not checked for deleting
-//! too early here, because compaction changes the sizes.
+//! and every other key must be as without deletions. Retention by size may delete only up to where
+//! a replica has once stored `retention.bytes`.
 
 use super::wrong;
 use crate::failure::Failure;
@@ -60,7 +60,8 @@ impl Limits {
     ) {
         let [ms, bytes] = [self.ms, self.bytes].map(|limit| limit.map_or(-1, |n| n as i64));
         ctx.ledger.expiring.insert(topic.to_owned(), ms);
-        deletions(ctx, topic).size_limit = self.bytes;
+        let known = deletions(ctx, topic);
+        (known.has_size_limit, known.size_limit) = (self.bytes.is_some(), self.bytes);
         configs.retain(|config| &*config.name != "cleanup.policy");
         let own = [
             ("cleanup.policy", "compact,delete".to_owned()),
