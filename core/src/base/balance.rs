@@ -170,6 +170,8 @@ named! {
         Lagging "lagging",
         /// The mode or a pause forbids a repair that is due.
         Suspended "suspended",
+        /// A partition has a leader, but no majority that can store the next step of its move.
+        NoQuorum "no_quorum",
     }
 }
 
@@ -177,8 +179,8 @@ impl Obstacle {
     /// Whether it stays until an operator acts. Of their own choices, only one that holds up a
     /// repair counts.
     pub fn needs_operator(self) -> bool {
-        self <= Obstacle::NoRack
-            || matches!(self, Obstacle::Stalled | Obstacle::Corrupt | Obstacle::Suspended)
+        use Obstacle::*;
+        self <= NoRack || matches!(self, Stalled | Corrupt | Suspended | NoQuorum)
     }
 }
 
@@ -316,6 +318,8 @@ pub struct Move {
     pub duration_ms: u64,
     /// The cause, as a clause: "node 2 is 86 % full; then 74 %".
     pub detail: String,
+    /// Whether it has begun, and stands still or has no leader.
+    pub is_blocked: bool,
 }
 
 /// An unmet goal. Those with the same goal, obstacle and node are one entry.

@@ -62,6 +62,13 @@ pub(super) struct Reassignments {
     progress: BTreeMap<LogId, Progress>,
 }
 
+impl Reassignments {
+    /// Whether the leader has reported that a quorum has stored a partition's replica set.
+    pub fn is_settled(&self, partition: &crate::metadata::Partition) -> bool {
+        self.progress.get(&partition.log).is_some_and(|p| p.version == partition.members.version)
+    }
+}
+
 impl Controller {
     /// Tells the controller of the progress of reassignments, and of lost replicas.
     pub(crate) fn report_reassignments(

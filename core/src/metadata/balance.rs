@@ -216,6 +216,7 @@ impl Metadata {
                     bytes: note.bytes.saturating_mul(copies),
                     duration_ms: 0,
                     detail: note.detail.clone(),
+                    is_blocked: false,
                 };
                 self.balance.moves_noted += 1;
                 self.balance.remember(Event { at_ms: *at_ms, moved: Some(moved), marked: None });

@@ -152,7 +152,8 @@ fn moves(plan: &Plan) -> String {
         };
         vec![name(one), state.to_owned(), change(one), copy, reason(one)]
     };
-    let running = plan.running.iter().take(NAMED_MAX).map(|one| row("running", one));
+    let begun = |one: &Move| row(if one.is_blocked { "blocked" } else { "running" }, one);
+    let running = plan.running.iter().take(NAMED_MAX).map(begun);
     let planned = plan.moves.iter().take(NAMED_MAX).map(|one| row("planned", one));
     let rows = Vec::from_iter(running.chain(planned));
     let text = table(&["partition", "state", "change", "to copy", "reason"], &rows);

@@ -38,6 +38,7 @@ fn moved(one: &Move) -> Value {
         "change": change(one), "reason": one.reason.name(),
         "goal": one.reason.goal().map(|goal| goal.name()),
         "bytes": one.bytes, "duration_ms": one.duration_ms, "detail": one.detail,
+        "blocked": one.is_blocked,
     })
 }
 

@@ -8,7 +8,8 @@ use sordini_wire::table::UnknownTags;
 
 numbered!(Mode, Goal, Reason, Mark);
 numbered!(Obstacle {
-    Stalled => Outrun, Corrupt => NoLeader, Lagging => Unsettled, Suspended => Disabled
+    Stalled => Outrun, Corrupt => NoLeader, Lagging => Unsettled, Suspended => Disabled,
+    NoQuorum => NoLeader
 });
 
 structs! {
@@ -22,7 +23,7 @@ structs! {
         replicas, leaders, leader_rate, request_rate, write_rate, sync_us, paused_percent
     }
     NodeMark { mark, is_in_effect, detail }
-    Move { topic, partition, from, to, reason, bytes, duration_ms, detail }
+    Move { topic, partition, from, to, reason, bytes, duration_ms, detail; is_blocked }
     Blocked { goal, obstacle, node, partition, count, detail }
     Plan {
         mode, is_paused, is_executed, running, moves, omitted, bytes, blocked, vote, before, after;

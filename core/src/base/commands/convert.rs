@@ -159,7 +159,7 @@ namesakes! {
         replicas, leaders, leader_rate, request_rate, write_rate, sync_us, paused_percent
     }
     balance::NodeMark { mark, is_in_effect, detail }
-    balance::Move { topic, partition, from, to, reason, bytes, duration_ms, detail }
+    balance::Move { topic, partition, from, to, reason, bytes, duration_ms, detail, is_blocked }
     balance::Blocked { goal, obstacle, node, partition, count, detail }
     balance::Plan {
         mode, is_paused, is_executed, running, moves, omitted, bytes, blocked, vote, before, after,

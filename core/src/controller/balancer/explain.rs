@@ -272,6 +272,7 @@ impl View<'_> {
                 bytes,
                 duration_ms: if is_stalled { 0 } else { self.config.copy_ms(bytes) },
                 detail: detail.unwrap_or_else(|| reason.name().replace('_', " ")),
+                is_blocked: is_stalled || self.sender(partition).is_none(),
             })
         };
         let all = changing.running.values().chain(changing.queued.values());
@@ -292,6 +293,7 @@ impl View<'_> {
             bytes: bytes(step),
             duration_ms: config.copy_ms(bytes(step)),
             detail: text::cause(step.reason, step.cause),
+            is_blocked: false,
         };
         let loads = |loads: &[Load]| {
             let all = round.nodes.iter().zip(loads);

@@ -19,7 +19,9 @@ mod watch;
 
 pub(super) use slots::Urgency;
 
+use super::membership::Reassignments;
 use super::{Controller, Drafting};
+use crate::base::Condition;
 use crate::base::balance::Reason;
 use crate::config::balance::BalanceConfig;
 use crate::config::lookup::Lookup;
@@ -68,6 +70,7 @@ struct View<'a> {
     local: &'a Local,
     peers: &'a Peers,
     balancer: &'a Balancer,
+    reassignments: &'a Reassignments,
     config: BalanceConfig,
     now: Now,
 }
@@ -96,6 +99,32 @@ impl View<'_> {
             self.balancer.watch.of(node).is_up.then_some(node)
         })
     }
+
+    /// The voter that a move waits for, if too few can store its replica set. Voters whose disks
+    /// hang still respond, so the partition keeps its leader.
+    fn awaited_voter(&self, partition: &Partition) -> Option<NodeId> {
+        let (members, watch) = (&partition.members, &self.balancer.watch);
+        // The survivor of two is copied without a quorum.
+        if partition.target.is_empty()
+            || self.leader(partition.log).is_none()
+            || self.reassignments.is_settled(partition)
+            || members.voters.len() == 2 && self.metadata.sole_source(partition).is_some()
+        {
+            return None;
+        }
+        let can_store = |node: NodeId| {
+            let seen = watch.of(node);
+            seen.is_up
+                && !matches!(seen.condition, Some(Condition::Stalled | Condition::Lagging))
+                && self.metadata.has_replica(partition, node)
+        };
+        if members.is_quorum(|id| can_store(id.node)) {
+            return None;
+        }
+        // One that is down has an obstacle or a mark of its own.
+        let voters = members.voters.iter().chain(&members.incoming).map(|id| id.node);
+        voters.filter(|node| !can_store(*node)).min_by_key(|node| !watch.of(*node).is_up)
+    }
 }
 
 impl Balancer {
@@ -117,7 +146,8 @@ impl Controller {
             Some((end, config)) if end == metadata.end() => config,
             _ => BalanceConfig::read(Lookup { metadata, config: &local.config }),
         };
-        View { metadata, replicas, local, peers, balancer, config, now }
+        let reassignments = &self.reassignments;
+        View { metadata, replicas, local, peers, balancer, reassignments, config, now }
     }
 
     /// Whether this node is the controller of a cluster that has a balancer.

@@ -113,7 +113,8 @@ impl Balancer {
     pub(in crate::controller) fn on_change(&mut self, is_resizing: bool) {
         let moves = &mut self.term.moves;
         let may_be_over = |one: &Blocked| {
-            matches!(one.obstacle, Obstacle::NoLeader | Obstacle::Stalled | Obstacle::Corrupt)
+            use Obstacle::{Corrupt, NoLeader, NoQuorum, Stalled};
+            matches!(one.obstacle, NoLeader | NoQuorum | Stalled | Corrupt)
         };
         moves.is_wanted |= is_resizing || moves.blocked.iter().any(may_be_over);
     }

@@ -31,7 +31,7 @@ pub(super) struct Round {
     pub places: Vec<PartitionId>,
     /// The copies of the balancer that are running.
     pub copies: BTreeSet<PartitionId>,
-    /// The copies that stand still, whoever began them.
+    /// The moves that stand still, whoever began them.
     pub stalled: BTreeSet<PartitionId>,
     /// Healthy nodes that are missing from an ISR.
     pub lagging: BTreeSet<NodeId>,
@@ -268,6 +268,7 @@ impl Round {
                 && !view.metadata.is_changing(log)
                 && !partition.members.is_quorum(|id| view.metadata.has_replica(partition, id.node)),
             lagging: replicas.iter().copied().find(lags),
+            awaits: view.awaited_voter(partition),
             is_stalled,
             is_corrupt: is_stalled && load.is_corrupt,
             bytes: measure.is_known.then_some(load.bytes),
@@ -290,7 +291,7 @@ impl Round {
         if facts.reason.goal().is_some() && partition.added().next().is_some() {
             self.copies.insert(place);
         }
-        if mutant!(Z01, is_stalled, false) {
+        if mutant!(Z01, facts.stands_still(), false) {
             self.stalled.insert(place);
         }
         if self.planner.add(facts, replicas, &partition.target, &measure.lacking) {

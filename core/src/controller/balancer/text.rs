@@ -67,6 +67,10 @@ pub(super) fn obstacle(
             "the copy to node {id} makes no progress. Check its disk, its log and its link to the \
              leader, or reassign the partition"
         ),
+        (_, Obstacle::NoQuorum) => format!(
+            "the move waits for a majority of the replicas, and node {id} stores nothing. Check \
+             its disk, or start the replicas that are down"
+        ),
         (_, Obstacle::Corrupt) => {
             "the copy cannot pass corrupt records. Start a node with an intact replica, or give \
              the records up as the leader's log says"

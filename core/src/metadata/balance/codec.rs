@@ -184,6 +184,7 @@ fn event(r: &mut Reader<'_>) -> Result<Event, RecordError> {
         bytes: r.u64("bytes")?,
         duration_ms: 0,
         detail: r.str("detail")?,
+        is_blocked: false,
     };
     Ok(Event { at_ms, moved: Some(moved), marked: None })
 }

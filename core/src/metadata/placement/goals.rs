@@ -124,8 +124,17 @@ pub struct Partition {
     /// Whether its copy or rebuild stands still, and whether corrupt records are the cause.
     pub is_stalled: bool,
     pub is_corrupt: bool,
+    /// A voter that stores nothing, if its reassignment lacks a quorum without it.
+    pub awaits: Option<NodeId>,
     /// From [`Planner::add_leader_racks`]; 0 for any rack.
     pub leader_racks: usize,
+}
+
+impl Partition {
+    /// Whether its copy or reassignment cannot be expected to end.
+    pub fn stands_still(&self) -> bool {
+        self.is_stalled || self.awaits.is_some()
+    }
 }
 
 /// What one plan passes on to the next: a goal that has started goes on to its lower threshold.

@@ -32,6 +32,7 @@ import {
  * @property {string} reason
  * @property {number} bytes
  * @property {string} detail
+ * @property {boolean} blocked
  */
 /**
  * @typedef {object} Blocked
@@ -66,10 +67,15 @@ import {
 /** @typedef {{time: string, move: Move | null, mark: Marking | null}} Past */
 /** @typedef {{status: Status, plan: Plan | null, history: Past[]}} Balancer */
 
+/** @param {Move} move */
+function progressBadge(move) {
+  return move.blocked ? badge("blocked", "bad") : badge("running", "good");
+}
+
 /** @type {Column<Move & {running: boolean}>[]} */
 const MOVE_COLUMNS = [
   ["Partition", partition],
-  ["State", (one) => (one.running ? badge("running", "good") : badge("planned")), "badges"],
+  ["State", (one) => (one.running ? progressBadge(one) : badge("planned")), "badges"],
   ["Change", change, "word"],
   ["To copy", (one) => bytes(one.bytes), "number"],
   ["Reason", reason],

@@ -205,7 +205,7 @@ impl Layout {
         if running.is_some() {
             let replicas: Vec<usize> = replicas.iter().filter_map(|id| self.index(*id)).collect();
             for node in &replicas {
-                if facts.is_stalled && !target.contains(&self.nodes[*node].id) {
+                if facts.stands_still() && !target.contains(&self.nodes[*node].id) {
                     self.stuck[*node] += i128::from(facts.bytes.unwrap_or(0));
                 }
             }

@@ -58,6 +58,7 @@ impl Planner {
             Some(_) => full.or(unfit).or(returned),
             None => full.filter(|_| is_required),
         };
+        let awaited = facts.awaits.and_then(|id| layout.index(id));
         if let Some(cause) = cause {
             for (node, lacking) in &running.copies {
                 let reserved = self.layout.with_growth(&facts, *lacking);
@@ -78,6 +79,10 @@ impl Planner {
             if let Some((node, _)) = running.copies.iter().find(is_over) {
                 self.block(Goal::DiskSpace, Obstacle::NoSpace, Some(*node), Some(p));
             }
+        }
+        // Neither a cancellation nor another target gets past that.
+        if awaited.is_some() {
+            self.block(goal.unwrap_or(Goal::Replication), Obstacle::NoQuorum, awaited, Some(p));
         }
     }
 

@@ -163,6 +163,20 @@ fn a_stalled_copy_is_reported_and_tries_another_target() {
 }
 
 #[test]
+fn a_move_without_a_quorum_is_reported_and_keeps_its_target() {
+    let rows: &[Row] = &[
+        ("a repair", |_| (), "no_quorum"),
+        ("an operator's", |c| c.facts.reason = Reason::Operator, "no_quorum"),
+        ("with a quorum", |c| c.facts.awaits = None, ""),
+    ];
+    let prepare = |c: &mut Cluster| {
+        c.set(0, State::Lost).target = [3, 1, 2].map(NodeId).into();
+        (c.facts.reason, c.facts.awaits) = (Reason::LostNode, Some(NodeId(1)));
+    };
+    check(prepare, rows);
+}
+
+#[test]
 fn a_disk_is_relieved_beside_other_faults() {
     let rows: &[Row] = &[
         ("plain", |_| (), "032 disk_space"),

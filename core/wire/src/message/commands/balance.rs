@@ -78,6 +78,7 @@ crate::messages! {
         bytes: i64 [0+];
         duration_ms: i64 [0+];
         detail: Str [0+];
+        is_blocked: bool [0+];
     }
 
     /// An unmet goal.
