@@ -1,9 +1,12 @@
 //! What an operator can do about a problem that does not pass by itself. `--json` shows it, and the
 //! simulator's operator acts on nothing else.
 
+use crate::topic::SOURCE_TOPIC;
 use serde::{Deserialize, Serialize};
 use sordini_core::base::balance::{Blocked, Obstacle};
 use sordini_core::metadata::is_internal;
+use sordini_core::metadata::settings::DELETION_PROTECTION;
+use sordini_wire::message::describe_configs::DescribeConfigsResourceResult;
 
 /// The kinds of [`Remedy`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -31,7 +34,8 @@ pub enum Action {
     Trim,
     /// Hold an unclean election.
     Recover,
-    /// Stop the cluster, and restore it without its corrupt records.
+    /// Stop the cluster, and restore it without its corrupt records. It has no command, since only
+    /// the operator can stop the nodes and bring their directories together.
     Restore,
 }
 
@@ -43,6 +47,12 @@ pub struct Remedy {
     /// The arguments of `sordini`, without the options that consent to a loss of records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<String>,
+    /// A command that lifts the settings which refuse `command`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before: Option<String>,
+    /// The command that puts them back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
 }
 
 impl Action {
@@ -53,7 +63,7 @@ impl Action {
         match blocked.obstacle {
             NoSpace => Some(Action::AddSpace),
             NoNode | NoLeader => Some(Action::StartNode),
-            SharedCause | RackDown | Stalled | Lagging => Some(Action::RepairNode),
+            SharedCause | RackDown | Stalled | Lagging | NoQuorum => Some(Action::RepairNode),
             Corrupt if is_internal(topic) => Some(Action::Restore),
             Corrupt => Some(Action::Trim),
             _ => blocked.needs_operator().then_some(Action::Configure),
@@ -62,12 +72,85 @@ impl Action {
 
     /// This action through a command.
     pub fn by(self, command: impl Into<String>) -> Remedy {
-        Remedy { action: self, command: Some(command.into()) }
+        Remedy { command: Some(command.into()), ..self.into() }
+    }
+}
+
+impl Remedy {
+    /// Deletes the records before an offset. `configs` are the topic's, as far as they are known.
+    pub(crate) fn trim(
+        (topic, partition): (&str, i32),
+        offset: u64,
+        configs: &[DescribeConfigsResourceResult],
+    ) -> Remedy {
+        let find = |key: &str| configs.iter().find(|config| *config.name == *key);
+        let value = |key: &str| find(key).and_then(|c| c.value.as_deref()).unwrap_or_default();
+        let (policy, mut lifted) = (value("cleanup.policy"), Vec::new());
+        if policy.contains("compact") && !policy.contains("delete") {
+            // With `delete`, retention would apply to the whole topic.
+            lifted.push(("cleanup.policy", Some("compact,delete")));
+            lifted.extend(["retention.ms", "retention.bytes"].map(|key| (key, Some("-1"))));
+        }
+        if value(DELETION_PROTECTION).trim().eq_ignore_ascii_case("true") {
+            lifted.push((DELETION_PROTECTION, None));
+        }
+        let own = |key: &str| {
+            find(key).filter(|config| config.config_source == SOURCE_TOPIC)?.value.as_deref()
+        };
+        let alter = |changes: &[(&str, Option<&str>)]| {
+            let option = |(key, value): &(&str, Option<&str>)| match value {
+                Some(value) => format!(" --set {key}={}", value.replace(' ', "")),
+                None => format!(" --unset {key}"),
+            };
+            let options = String::from_iter(changes.iter().map(option));
+            (!changes.is_empty()).then(|| format!("topic alter {topic}{options}"))
+        };
+        let restored = Vec::from_iter(lifted.iter().map(|(key, _)| (*key, own(key))));
+        let trim = format!("topic trim {topic} --partition {partition} --before {offset}");
+        Remedy { before: alter(&lifted), after: alter(&restored), ..Action::Trim.by(trim) }
     }
 }
 
 impl From<Action> for Remedy {
     fn from(action: Action) -> Remedy {
-        Remedy { action, command: None }
+        Remedy { action, command: None, before: None, after: None }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_trim_lifts_what_would_refuse_it_and_puts_that_back() {
+        // The commands around a trim, for configs with their sources.
+        let around = |configs: &[(&str, &str, i8)]| {
+            let config = |(name, value, source): &(&str, &str, i8)| DescribeConfigsResourceResult {
+                name: (*name).into(),
+                value: Some((*value).into()),
+                config_source: *source,
+                ..Default::default()
+            };
+            let remedy = Remedy::trim(("t", 0), 7, &Vec::from_iter(configs.iter().map(config)));
+            assert_eq!(remedy.command.as_deref(), Some("topic trim t --partition 0 --before 7"));
+            [remedy.before, remedy.after].map(Option::unwrap_or_default)
+        };
+        assert_eq!(around(&[]), ["", ""]);
+        assert_eq!(around(&[("cleanup.policy", "compact,delete", SOURCE_TOPIC)]), ["", ""]);
+        assert_eq!(
+            around(&[("cleanup.policy", "compact", 5), ("retention.ms", "9", SOURCE_TOPIC)]),
+            [
+                "topic alter t --set cleanup.policy=compact,delete --set retention.ms=-1 --set \
+                 retention.bytes=-1",
+                "topic alter t --unset cleanup.policy --set retention.ms=9 --unset retention.bytes"
+            ]
+        );
+        assert_eq!(
+            around(&[(DELETION_PROTECTION, "true", SOURCE_TOPIC)]),
+            [
+                "topic alter t --unset deletion.protection",
+                "topic alter t --set deletion.protection=true"
+            ]
+        );
     }
 }

@@ -186,11 +186,11 @@ fn corruption(survey: &StoreSurvey, issues: &mut Issues) {
             Some(_) => ("unrepairable", format!("{what} on all replicas; see docs/recovery.md")),
             None => ("corrupt_records", format!("{what} on node {node}, which await repair")),
         };
-        let trim = format!("topic trim {} --partition {} --before {}", place.0, place.1, mark.to);
+        let configs = survey.configs.get(&place.0).map_or(&[][..], Vec::as_slice);
         // The broker refuses to trim its own topics.
         let remedy = match is_internal(&place.0) {
             true => lost.map(|_| Action::Restore.into()),
-            false => lost.map(|_| Action::Trim.by(trim)),
+            false => lost.map(|_| Remedy::trim((&place.0, place.1), mark.to, configs)),
         };
         issues.add(lost.is_some(), Issue { remedy, ..Issue::of_finding(kind, mark, &what) });
     }

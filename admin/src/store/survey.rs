@@ -3,10 +3,12 @@
 use crate::output::story;
 use anyhow::{Error, Result};
 use sordini_client::admin::commands::{self, Command, CommandReply};
+use sordini_client::admin::describe_configs;
 use sordini_client::host::in_parallel;
-use sordini_client::{Address, Cluster, Connection, Security, check_code};
+use sordini_client::{Address, Cluster, Connection, ErrorCode, Security, check_code, error_code};
 use sordini_core::base::store_status::{FindingKind, StoreStatus};
 use sordini_wire::message::describe_cluster::DescribeClusterRequest;
+use sordini_wire::message::describe_configs::DescribeConfigsResourceResult;
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,6 +29,8 @@ pub struct StoreSurvey {
     pub failures: Vec<(i32, Error)>,
     /// The replicas of the partitions that have corrupt records.
     pub replicas: BTreeMap<(String, i32), Vec<i32>>,
+    /// The configs of their topics, where those may be described.
+    pub configs: BTreeMap<String, Vec<DescribeConfigsResourceResult>>,
 }
 
 impl StoreSurvey {
@@ -68,9 +72,20 @@ pub fn take(cluster: &mut Cluster) -> Result<StoreSurvey> {
             let all = topic.partitions.into_iter();
             let all = all.map(|p| ((name.to_string(), p.partition_index), p.replica_nodes));
             survey.replicas.extend(all);
+            survey.configs.insert(name.to_string(), configs(cluster, &name)?);
         }
     }
     Ok(survey)
+}
+
+/// Empty if the topic is gone, or its configs are hidden. The findings matter all the same.
+fn configs(cluster: &mut Cluster, topic: &str) -> Result<Vec<DescribeConfigsResourceResult>> {
+    const ABSENT: [ErrorCode; 2] =
+        [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::TOPIC_AUTHORIZATION_FAILED];
+    match describe_configs(cluster, topic, None) {
+        Err(error) if error_code(&error).is_some_and(|c| ABSENT.contains(&c)) => Ok(Vec::new()),
+        configs => configs,
+    }
 }
 
 fn ask(node: i32, address: &Address, security: &Security) -> Result<Option<StoreStatus>> {
