@@ -117,6 +117,7 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
         if report_at.take_if(|at| *at <= world.now).is_some() {
             world.check_damage_report()?;
         }
+        world.judge_explanation()?;
         migration.step(world)?;
     }
     if until < span {

@@ -17,6 +17,7 @@
 //! | `goals` | `heals`, `leaders_leave`, `votes_placed` and `balance_reaches` |
 //! | `deadline` | `heals`, where a scenario names it |
 //! | `heals` | `heals` under any load |
+//! | `explanation` | the output of `cluster balance explain` |
 //! | `explained` | `explain_true` |
 //! | `fitness` | lost marks, and the leaders of tiered partitions |
 //! | `stalls` | `repair_explained` |
@@ -24,6 +25,7 @@
 mod deadline;
 mod decisions;
 mod explained;
+mod explanation;
 mod fitness;
 mod goals;
 mod heals;
@@ -105,7 +107,6 @@ impl World {
         if self.predicts_balance() {
             self.judge_losses()?;
             self.judge_replacement()?;
-            self.judge_explanation()?;
         }
         Ok(())
     }
@@ -142,6 +143,7 @@ impl World {
         let (mut met_since, mut layouts) = (self.now, Layouts::default());
         loop {
             self.pause(timeline::PERIOD)?;
+            self.judge_explanation()?;
             let Some(metadata) = self.informed_metadata() else { return Ok(()) };
             let settings = Settings::read(&self.scenario, metadata);
             let is_early = metadata.feature_level() < FeatureLevel::BALANCING;

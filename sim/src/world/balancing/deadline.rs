@@ -1,14 +1,14 @@
 //! A scenario that names the check `heals` states that self-repair can finish within its span.
 //!
 //! By then, the first topic has left the lost nodes and uses all others, and no disk is above its
-//! limit. Only a copy that the controller reports as standing still is excused.
+//! limit. Only a move that `cluster balance explain` reports as standing still is excused.
 
 use super::HEALS;
-use super::layout::{Machine, Placed};
+use super::layout::{Layout, Machine, Placed};
 use super::timeline::State;
 use crate::failure::Failure;
 use crate::world::World;
-use sordini_core::base::balance::Obstacle;
+use sordini_core::base::balance::{Blocked, Obstacle};
 
 impl World {
     pub(super) fn judge_deadline(&mut self) -> Result<(), Failure> {
@@ -17,31 +17,37 @@ impl World {
         }
         self.looks.entry(HEALS).or_default().judge();
         let fails = |what| Failure::new(HEALS, format!("at the end of the span, {what}"));
-        self.unfinished_repair().map(fails).map_or(Ok(()), Err)
+        let Some(layout) = self.layout() else {
+            return Err(fails("there is no controller, or balance.interval.ms is not set".into()));
+        };
+        if self.unfinished_repair(&layout, &[]).is_none() {
+            return Ok(());
+        }
+        self.in_fork(|fork| {
+            let plan = fork.explain()?.expect("a layout is the controller's");
+            let unfinished = fork.unfinished_repair(&layout, &plan.blocked());
+            unfinished.map_or(Ok(()), |what| Err(fails(format!("{what}, and {}", plan.describe()))))
+        })
     }
 
-    fn unfinished_repair(&self) -> Option<String> {
-        let Some((layout, plan)) = self.layout().zip(self.controller_plan()) else {
-            return Some("there is no controller, or balance.interval.ms is not set".into());
-        };
+    fn unfinished_repair(&self, layout: &Layout, blocked: &[Blocked]) -> Option<String> {
         let prefix = format!("{}-", self.scenario.topics[0].0);
         let own = || layout.partitions.iter().filter(|p| p.name.starts_with(&prefix));
         let is_lost = |id: &u32| layout.nodes.get(id).is_some_and(|node| node.is_lost);
         let is_short = |p: &&Placed| p.replicas.iter().any(is_lost);
         let short = Vec::from_iter(own().filter(is_short).map(|p| &p.name));
-        let stalls = [Obstacle::Stalled, Obstacle::Corrupt];
-        let stalled = plan.blocked.iter().filter(|one| stalls.contains(&one.obstacle));
+        let stalls = [Obstacle::Stalled, Obstacle::Corrupt, Obstacle::NoQuorum];
+        let stalled = blocked.iter().filter(|one| stalls.contains(&one.obstacle));
         let stalled: u64 = stalled.map(|one| one.count).sum();
         let up = || layout.nodes.values().filter(|node| node.state != State::Down);
         let is_full = |node: &&Machine| node.fill_with(0) > layout.settings.disk_percent;
         let is_idle = |node: &&Machine| own().all(|p| !p.replicas.contains(&node.id));
-        let what = if short.len() as u64 > stalled {
+        Some(if short.len() as u64 > stalled {
             format!("{short:?} have a replica on a lost node")
         } else if let Some(node) = up().find(is_full) {
             format!("node {} is {} % full", node.id, node.fill_with(0))
         } else {
             format!("node {} has no replica", up().find(is_idle)?.id)
-        };
-        Some(format!("{what}; blocked: {:?}; running: {:?}", plan.blocked, plan.running))
+        })
     }
 }

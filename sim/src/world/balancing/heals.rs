@@ -52,7 +52,7 @@ impl Layout {
 impl World {
     /// Describes the possible repairs, if they outnumber those with an obstacle of their own.
     pub(super) fn possible_repair(&self, blocked: &[Blocked]) -> Option<String> {
-        use Obstacle::{Corrupt, Outrun, Pinned, Stalled};
+        use Obstacle::{Corrupt, NoQuorum, Outrun, Pinned, Stalled};
         let (layout, mut offloaded) = (self.layout()?, self.layout()?);
         for node in offloaded.nodes.values_mut() {
             node.used = node.used.saturating_sub(self.uploaded_bytes(node.id));
@@ -64,14 +64,13 @@ impl World {
         let has_bytes = |one: &Placed| {
             one.leader.is_some_and(|id| self.nodes[id as usize].bytes_of(one.log) > 0)
         };
-        // A leader can outlast the quorum that must store the new replica set.
-        let can_store = |id: &&u32| {
-            let node = &self.nodes[**id as usize];
-            layout.nodes.get(*id).is_some_and(|machine| machine.state != State::Down)
-                && node.held == [0; 3]
+        let has_majority = |one: &Placed, counts: &dyn Fn(u32) -> bool| {
+            2 * one.replicas.iter().filter(|id| counts(**id)).count() > one.replicas.len()
         };
+        // Without a running majority, the leader is about to step down.
+        let runs = |id: u32| layout.nodes.get(&id).is_some_and(|node| node.state != State::Down);
         let possible = led
-            .filter(|one| 2 * one.replicas.iter().filter(can_store).count() > one.replicas.len())
+            .filter(|one| has_majority(one, &runs))
             .filter(|one| has_bytes(one) && layout.can_relieve(one) || offloaded.can_replace(one));
         let possible = Vec::from_iter(possible);
         let count = |obstacles: &[Obstacle]| -> u64 {
@@ -79,8 +78,15 @@ impl World {
         };
         // Between working nodes, no copy may stand still.
         let stuck = possible.iter().filter(|one| self.has_broken_target(one.log)).count() as u64;
+        // Nor may a move wait for a majority that works.
+        let works = |id: u32| runs(id) && is_source(id);
+        let waits = |one: &Placed| !has_majority(one, &works) || self.has_broken_target(one.log);
+        let waiting = possible.iter().filter(|one| waits(one)).count() as u64;
+        let explained = count(&[Corrupt, Outrun, Pinned])
+            + count(&[Stalled]).min(stuck)
+            + count(&[NoQuorum]).min(waiting);
         let names = Vec::from_iter(possible.iter().map(|partition| &partition.name));
-        (names.len() as u64 > count(&[Corrupt, Outrun, Pinned]) + count(&[Stalled]).min(stuck))
+        (names.len() as u64 > explained)
             .then(|| format!("{names:?} could leave a lost node or a full disk"))
     }
 
@@ -123,8 +129,8 @@ impl World {
         self.pause(2 * SECOND)?;
         while let Some(what) = emptied.iter().find_map(|id| self.possible_refill(*id)) {
             if self.now > end {
-                let blocked = self.controller_plan().map(|plan| plan.blocked);
-                return Err(Failure::new(HEALS, format!("{what}; blocked: {blocked:?}")));
+                let said = self.explain()?.map(|plan| plan.describe()).unwrap_or_default();
+                return Err(Failure::new(HEALS, format!("{what}; {said}")));
             }
             self.pause(SECOND / 2)?;
         }

@@ -7,19 +7,14 @@
 use super::settings::Settings;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
-use crate::world::command::describe;
-use crate::world::statements::items;
 use crate::world::{Actor, Kind, Node, World};
-use serde_json::Value;
 use sordini_admin::remedy::Action;
-use sordini_core::base::balance::{Blocked, Goal, Obstacle, Plan, WhatIf};
+use sordini_core::base::balance::{Blocked, Goal, Obstacle};
 use sordini_core::metadata::{FeatureLevel, Metadata, NodeId};
-use sordini_core::seam::Now;
 use sordini_log::disk::Lane;
 use sordini_log::{LogId, Room};
 
 const CHECK: &str = "repair_explained";
-const EXPLAIN: &str = "cluster balance explain --json --timeout 2";
 const PERIOD: Nanos = 200 * MS;
 /// Everything must be repaired or named for so long, which outlasts a process in a crash loop.
 const STABLE: Nanos = SECOND;
@@ -30,16 +25,6 @@ pub(super) const LARGE_DISK: u64 = 10 << 30;
 
 /// The first remedy that is needed, or a check and the defect that fails it.
 type Verdict = Result<Option<Action>, (&'static str, String)>;
-
-/// A blocked goal, as the command prints it.
-fn read_blocked(json: &Value) -> Option<Blocked> {
-    let mut one = Blocked::default();
-    one.goal = *Goal::ALL.iter().find(|goal| json["goal"] == goal.name())?;
-    one.obstacle = *Obstacle::ALL.iter().find(|obstacle| json["obstacle"] == obstacle.name())?;
-    (one.node, one.count) = (json["node"].as_i64().map(|id| id as i32), json["count"].as_u64()?);
-    one.partition = json["partition"].as_str().unwrap_or_default().into();
-    Some(one)
-}
 
 /// Something that needs a repair.
 struct Defect {
@@ -154,26 +139,14 @@ impl World {
             && faults.all(|name| name.starts_with("store_") || name == "disk_full" && has_room())
     }
 
-    /// The plan of this instant, for the checks during which no time may pass.
-    pub(super) fn controller_plan(&self) -> Option<Plan> {
-        let node = self.leader(LogId::METADATA)?;
-        let (mono, wall) = (node.clock.mono(self.now), node.clock.wall(self.now));
-        let now = Now { mono, wall, disk_free: node.platter.free() };
-        node.shard.node().explain_balance(now, &WhatIf::default())
-    }
-
     /// Runs the command if anything needs an explanation. None without a working controller.
     fn ask_controller(&mut self, applied: &[Action]) -> Result<Option<Verdict>, Failure> {
         let unexplained = self.next_remedy(&[], applied);
-        let (Some(Err(_)), Some(id)) = (&unexplained, self.controller()) else {
-            return Ok(unexplained);
-        };
-        let exit = self.command_at(&[id], EXPLAIN)?;
-        let blocked =
-            Vec::from_iter(items(&exit.json()["blocked"]).iter().filter_map(read_blocked));
-        let must_explain = exit.code == 0 || self.can_work(&self.nodes[id as usize]);
-        let verdict = self.next_remedy(&blocked, applied).filter(|_| must_explain);
-        let said = describe(EXPLAIN, &exit);
+        let Some(Err(_)) = unexplained else { return Ok(unexplained) };
+        let Some(plan) = self.explain()? else { return Ok(unexplained) };
+        let must_explain = !plan.has_failed() || self.can_work(&self.nodes[plan.node as usize]);
+        let verdict = self.next_remedy(&plan.blocked(), applied).filter(|_| must_explain);
+        let said = plan.describe();
         Ok(verdict.map(|one| one.map_err(|(check, what)| (check, format!("{what}, and {said}")))))
     }
 

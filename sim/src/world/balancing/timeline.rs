@@ -142,9 +142,12 @@ impl World {
     /// Takes a sample if one is due, and says whether it was.
     pub(super) fn sample_timeline(&mut self) -> bool {
         let last = self.balancing.timeline.samples.last();
-        if last.is_some_and(|last| self.now < last.at + PERIOD) {
-            return false;
-        }
+        last.is_none_or(|last| self.now >= last.at + PERIOD) && self.take_sample()
+    }
+
+    /// False while no node is up.
+    pub(super) fn take_sample(&mut self) -> bool {
+        let last = self.balancing.timeline.samples.last();
         let Some(metadata) = self.informed_metadata() else { return false };
         let (since, settings) =
             (last.map_or(0, |s| s.at), Settings::read(&self.scenario, metadata));
