@@ -7,6 +7,7 @@
 use super::audit::{CLOSED, PATIENCE};
 use super::command::describe;
 use super::{Node, World};
+use crate::check::REMEDIED;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::Views;
@@ -15,7 +16,8 @@ use crate::process::Exit;
 use crate::store::objects::Kind;
 use serde_json::Value;
 use sordini_admin::remedy::{Action, Remedy};
-use sordini_core::metadata::{FeatureLevel, NodeId};
+use sordini_core::metadata::settings::Settings;
+use sordini_core::metadata::{FeatureLevel, NodeId, Resource};
 use sordini_log::{LogId, Room};
 use sordini_wire::batch::walk;
 use sordini_wire::error::ErrorCode;
@@ -65,7 +67,7 @@ pub(super) fn remedies(exit: &Exit, list: &str) -> Vec<(Option<u64>, Remedy)> {
 }
 
 /// The remedies that the operator of a cluster at rest follows, each with its command line.
-fn commands(exit: &Exit) -> Vec<(Action, String)> {
+fn commands(exit: &Exit) -> Vec<(String, Remedy)> {
     let line = |(_, remedy): (Option<u64>, Remedy)| {
         let consent = match remedy.action {
             Action::ResumeBalancing => "",
@@ -73,7 +75,7 @@ fn commands(exit: &Exit) -> Vec<(Action, String)> {
             Action::Upgrade => "--yes",
             _ => return None,
         };
-        Some((remedy.action, format!("{} {consent} --json --timeout 2", remedy.command?)))
+        Some((format!("{} {consent} --json --timeout 2", remedy.command.as_ref()?), remedy))
     };
     ["problems", "warnings"].iter().flat_map(|list| remedies(exit, list)).filter_map(line).collect()
 }
@@ -120,12 +122,13 @@ impl World {
         for suspect in &suspects {
             self.insist(STATEMENTS, |world| world.unreported_loss(suspect))?;
         }
-        let mut has_command = false;
+        let (mut has_command, mut needs_restore) = (false, false);
         self.insist(STATEMENTS, |world| {
             let unreadable = world.first_unreadable(&suspects)?;
             let exit = world.command(CHECK)?;
             let named = remedies(&exit, "problems");
             has_command = !commands(&exit).is_empty();
+            needs_restore = named.iter().any(|(_, remedy)| remedy.action == Action::Restore);
             let wrong = match exit.code {
                 0 => world.outage().or(unreadable.map(|lost| format!("{lost:?} are unreadable"))),
                 _ if named.is_empty() => Some("it names no remedy".to_owned()),
@@ -137,6 +140,9 @@ impl World {
         if has_command {
             self.in_fork(|fork| fork.follow_remedies(views))?;
         }
+        if needs_restore {
+            self.in_fork(World::restore_without_corruption)?;
+        }
         self.insist(STATEMENTS, World::blocked_upgrade)
     }
 
@@ -144,19 +150,40 @@ impl World {
     fn follow_remedies(&mut self, views: &Views) -> Result<(), Failure> {
         // The operator may trim any partition.
         views.keys().for_each(|part| self.ledger.ask_start(*part, None));
-        for named in commands(&self.command(CHECK)?) {
+        for (line, remedy) in commands(&self.command(CHECK)?) {
+            let configs = self.topic_configs();
+            self.run_step(remedy.before.as_deref())?;
             self.insist(STATEMENTS, |world| {
-                let exit = world.command(&named.1)?;
-                // This operator changes neither a topic's policy nor a node's release.
-                let is_declined = match named.0 {
-                    Action::Upgrade => exit.json()["to"] != FeatureLevel::LATEST.0,
-                    _ => exit.stderr.contains("cleanup.policy"),
-                };
-                let stays = !is_declined && commands(&world.command(CHECK)?).contains(&named);
-                Ok(stays.then(|| format!("the problem stays after {}", describe(&named.1, &exit))))
+                let exit = world.command(&line)?;
+                // This operator does not change a node's release.
+                let is_declined =
+                    remedy.action == Action::Upgrade && exit.json()["to"] != FeatureLevel::LATEST.0;
+                let is_named = |exit: Exit| commands(&exit).iter().any(|named| named.0 == line);
+                let stays = !is_declined && is_named(world.command(CHECK)?);
+                Ok(stays.then(|| format!("the problem stays after {}", describe(&line, &exit))))
             })?;
+            self.run_step(remedy.after.as_deref())?;
+            if let Some(after) = remedy.after {
+                let what = format!("the configs from before `sordini {after}`");
+                self.run_until(PATIENCE, STATEMENTS, &what, |w| w.topic_configs() == configs)?;
+            }
         }
         Ok(())
+    }
+
+    /// Runs a command that precedes or follows a remedy's own.
+    fn run_step(&mut self, step: Option<&str>) -> Result<(), Failure> {
+        let Some(line) = step.map(|step| format!("{step} --timeout 2")) else { return Ok(()) };
+        self.insist(REMEDIED, |world| {
+            let exit = world.command(&line)?;
+            Ok((exit.code != 0).then(|| describe(&line, &exit)))
+        })
+    }
+
+    fn topic_configs(&self) -> Vec<Settings> {
+        let node = self.leader(LogId::METADATA).unwrap_or(&self.nodes[self.home(0) as usize]);
+        let metadata = node.shard.node().metadata();
+        metadata.topics().map(|one| metadata.configs(&Resource::topic(&one.name)).clone()).collect()
     }
 
     /// While a fault stays, in a fork: a cluster with an outage is not called healthy.
@@ -342,5 +369,29 @@ impl World {
             }
         }
         Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::check::{REMEDIED, RESTORED};
+    use crate::run::{Watch, run};
+    use crate::scenario::Scenario;
+    use std::sync::Arc;
+
+    #[test]
+    fn the_operator_trims_a_compacted_topic_and_restores_internal_ones() {
+        for (text, check) in [
+            (include_str!("../../../scenarios/storage/corrupt_compacted_topic.toml"), REMEDIED),
+            (include_str!("../../../scenarios/storage/corrupt_internal_topics.toml"), RESTORED),
+        ] {
+            let scenario = Arc::new(Scenario::parse(check, text).expect("a scenario"));
+            let is_judged = |seed| {
+                let outcome = run(&scenario, seed, Watch::default());
+                assert!(outcome.failure.is_none(), "{:?}", outcome.failure);
+                outcome.report.looks.get(check).is_some_and(|looks| looks.judged > 0)
+            };
+            assert!(scenario.all_seeds().any(is_judged), "{check}");
+        }
     }
 }

@@ -258,6 +258,12 @@ impl Platter {
         (!self.has_lost_files).then(|| damaged.map(|(_, path)| path).collect())
     }
 
+    /// All bytes of a file, with its damage; `None` if a sector cannot be read.
+    pub fn damaged_content(&self, path: &str) -> Option<Vec<u8>> {
+        let file = self.files.get(&self.inode(path)?)?;
+        file.read_veiled(0, file.len(), false, &mut Default::default()).ok()
+    }
+
     /// The sectors of the journal group that a block belongs to; `None` if that is not whole any more: what is left of a group of an
     /// earlier lap may lie around the newest one, which nothing proves to have been durable.
     pub fn group_of(&self, spot: &Spot) -> Option<Range<u64>> {

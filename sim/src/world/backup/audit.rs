@@ -356,11 +356,17 @@ impl Log {
 
 /// Reads every partition that has a leader, but those of the transaction coordinators.
 pub fn read(world: &mut World) -> Result<Logs, Failure> {
+    read_except(world, &[])
+}
+
+/// The same without some logs.
+pub fn read_except(world: &mut World, skipped: &[LogId]) -> Result<Logs, Failure> {
     world.run_until(PATIENCE, "liveness", "the election of all leaders", World::is_led)?;
     let metadata = world.nodes[world.home(0) as usize].shard.node().metadata().clone();
     let mut logs = Logs::new();
     for topic in metadata.topics().filter(|topic| &*topic.name != TRANSACTION_TOPIC) {
-        for (index, partition) in (0..).zip(&topic.partitions) {
+        let all = (0..).zip(&topic.partitions);
+        for (index, partition) in all.filter(|(_, one)| !skipped.contains(&one.log)) {
             let lost = world.store.losses.offsets((topic.id, index));
             let mut reader = Reader { lost, ..Reader::default() };
             reader.read(world, &topic.name, (topic.id, index), partition.log)?;

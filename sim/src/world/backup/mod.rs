@@ -10,6 +10,7 @@ mod bucket;
 mod disk;
 mod holds;
 mod host;
+mod remedy;
 mod sources;
 mod stall;
 mod takeover;
@@ -439,6 +440,14 @@ impl Trial<'_> {
 
     /// Starts a broker on the target, and reads everything.
     fn serve(&self) -> Result<Logs, Failure> {
+        self.serve_and(|restored| self.check_store(restored))
+    }
+
+    /// The same with another check of that broker.
+    fn serve_and(
+        &self,
+        check: impl FnOnce(&mut World) -> Result<(), Failure>,
+    ) -> Result<Logs, Failure> {
         let (mut dirs, mut files) = (BTreeSet::new(), Vec::new());
         for (path, bytes) in self.machine.files.contents(Path::new(TARGET)) {
             let path = path.to_str().expect("UTF-8").to_owned();
@@ -469,7 +478,7 @@ impl Trial<'_> {
             world.begin_story();
         }
         let logs = world.recover().and_then(|()| audit::read(&mut world));
-        let logs = logs.and_then(|logs| self.check_store(&mut world).map(|()| logs));
+        let logs = logs.and_then(|logs| check(&mut world).map(|()| logs));
         for line in world.story.into_iter().flatten().filter(|_| logs.is_err()) {
             self.world(|original| tell(original, || format!("restored: {line}")));
         }
