@@ -21,6 +21,8 @@ struct Cluster {
     ports: BTreeMap<u32, [SocketAddr; 3]>,
     running: BTreeMap<u32, Node>,
     is_secured: bool,
+    /// Further lines of configuration for the nodes that are launched.
+    more: &'static str,
     dir: TempDir,
 }
 
@@ -31,7 +33,7 @@ impl Cluster {
             make_certificates(dir.path());
         }
         let ports = (1..=nodes).map(|id| (id, [(); 3].map(|()| reserve()))).collect();
-        Cluster { ports, running, is_secured, dir }
+        Cluster { ports, running, is_secured, more: "", dir }
     }
 
     fn launch(&mut self, id: u32) {
@@ -50,8 +52,9 @@ impl Cluster {
         let config = format!(
             "node.id={id}\nlisteners=B://{client},C://{peer}\ncontroller.listener.names=C\n\
              controller.quorum.voters={}\ngroup.initial.rebalance.delay.ms=0\n\
-             offsets.topic.num.partitions=1\n{security}\n",
-            voters.join(",")
+             offsets.topic.num.partitions=1\n{security}\n{}\n",
+            voters.join(","),
+            self.more
         );
         let node = Node::launch_with(self.dir.path(), &id.to_string(), &config, |serve| {
             serve.args(["--http", &page.to_string(), "--address-file", &format!("{id}.address")])
@@ -218,4 +221,31 @@ fn five_nodes_report_all_lag_and_a_reassignment() {
     });
     let stop = format!("cluster check --can-stop {}", replicas[0]);
     cluster.fails("admin", &stop, "for its reassignment");
+}
+
+#[test]
+fn no_node_can_stop_while_clients_reject_the_certificate_of_another() {
+    let mut cluster = Cluster::new(3, true);
+    let foreign = cluster.dir.path().join("foreign");
+    std::fs::create_dir(&foreign).expect("a directory");
+    make_certificates(&foreign);
+    [1, 2].into_iter().for_each(|id| cluster.launch(id));
+    cluster.more = "listener.name.b.ssl.keystore.location=foreign/broker.pem";
+    cluster.launch(3);
+    cluster.running.values_mut().for_each(|node| drop(node.ready()));
+    // The commands begin at the other nodes.
+    let _third = cluster.running.remove(&3);
+
+    cluster.fails("admin", "cluster check", "node 3 cannot be checked");
+    cluster.fails("admin", "cluster check --can-stop 1", "node 3 cannot be checked");
+}
+
+#[test]
+fn a_check_that_cannot_connect_still_prints_json() {
+    let (dir, nobody) = (scratch(), reserve().to_string());
+    let out = command(dir.path(), "", &nobody, "cluster check --json --timeout 1", "");
+    let found: Value = serde_json::from_slice(&out.stdout).expect("JSON");
+    assert_eq!(out.status.code(), Some(1));
+    assert_eq!(found["ok"], false);
+    assert_eq!(found["problems"][0]["kind"], "check_failed");
 }

@@ -12,7 +12,7 @@ use crate::output::{count, json_text, print, story, visible};
 use crate::remedy::Action;
 use crate::store;
 use crate::store::issues::{Issue, Issues, judge};
-use anyhow::{Result, ensure};
+use anyhow::{Error, Result, ensure};
 use clap::Args;
 use racks::Target;
 use serde_json::json;
@@ -53,7 +53,13 @@ pub struct CheckArgs {
 
 /// Runs the command. It fails if the check does.
 pub fn run(args: &CheckArgs) -> Result<()> {
-    let Issues { problems, warnings } = wait(args)?;
+    let Issues { problems, warnings } = wait(args).inspect_err(|error| {
+        if args.json {
+            let problem = with_certificate_remedy(Issue::new("check_failed", story(error)), error);
+            // The error matters more than a failed write.
+            let _ = print(&as_json(&[problem], &[]));
+        }
+    })?;
     let (passed, failed) = match &args.can_stop {
         Some(what) => (format!("{what} can be stopped"), format!("{what} cannot be stopped")),
         None => ("the cluster is healthy".into(), "the cluster is not healthy".into()),
@@ -62,13 +68,17 @@ pub fn run(args: &CheckArgs) -> Result<()> {
         eprint!("{}", text("sordini: warning: ", &warnings));
     }
     let printed = print(&match (args.json, problems.is_empty()) {
-        (true, ok) => json_text(json!({ "ok": ok, "problems": problems, "warnings": warnings })),
+        (true, _) => as_json(&problems, &warnings),
         (false, true) => format!("{passed}\n"),
         (false, false) => text("", &problems),
     });
     // A failed write must not hide the verdict.
     ensure!(problems.is_empty(), "{failed}: {}", count(problems.len() as u64, "problem"));
     Ok(printed?)
+}
+
+fn as_json(problems: &[Issue], warnings: &[Issue]) -> String {
+    json_text(json!({ "ok": problems.is_empty(), "problems": problems, "warnings": warnings }))
 }
 
 /// The result of the first check that has no problems, or of the last one.
@@ -101,8 +111,14 @@ fn check(args: &CheckArgs) -> Result<Issues> {
     let is_in_doubt = survey.controller.is_some() && !survey.counts_hidden_topics;
     let doubt = is_in_doubt.then(|| Issue::new("hidden_topics", visibility::UNKNOWN.into()));
     if let Some(target) = &args.can_stop {
-        let mut problems = rules::stop(&survey, &target.nodes(&survey)?, args.allow_unavoidable);
-        let mut warnings = Vec::from_iter(doubt);
+        let stopped = target.nodes(&survey)?;
+        let problems = rules::stop(&survey, &stopped, args.allow_unavoidable);
+        let mut issues = Issues { problems, warnings: Vec::from_iter(doubt) };
+        if issues.problems.is_empty() {
+            // The leaderships go to the other nodes, so clients must be able to use those.
+            add_unchecked(&mut issues, &survey.unreachable_except(&stopped));
+        }
+        let Issues { mut problems, mut warnings } = issues;
         if !is_current && problems.is_empty() {
             let message = format!("the controller has not confirmed the view of {}", survey.source);
             // Kafka's controller need not be a broker, and then can never be asked.
@@ -116,16 +132,7 @@ fn check(args: &CheckArgs) -> Result<Issues> {
             let mut cluster = args.broker.connect()?;
             let mut issues = cluster.with_retries(args.broker.timeout(), marks::survey)?;
             let reports = cluster.with_retries(args.broker.timeout(), store::survey::take)?;
-            for (node, error) in &reports.failures {
-                let what = format!("cannot be checked: {}", story(error));
-                let issue = Issue::of_node("node_unchecked", *node, &what);
-                if error.chain().any(|cause| cause.is::<CertificateProblem>()) {
-                    issues.problems.push(issue.with(Action::Configure));
-                } else {
-                    // From a container or through a tunnel, a healthy node may be out of reach.
-                    issues.warnings.push(issue);
-                }
-            }
+            add_unchecked(&mut issues, &reports.failures);
             if !reports.failures.is_empty() && rules::health(&survey).is_empty() {
                 // Its peers may have missed that node meanwhile.
                 survey = survey::take(&args.broker, Configs::Read)?;
@@ -142,6 +149,23 @@ fn check(args: &CheckArgs) -> Result<Issues> {
     issues.warnings.extend(racks::majorities(&survey));
     issues.warnings.extend(doubt);
     Ok(issues)
+}
+
+/// Reports the nodes that their peers reach, and this command does not.
+fn add_unchecked(issues: &mut Issues, failures: &[(i32, Error)]) {
+    for (node, error) in failures {
+        let what = format!("cannot be checked: {}", story(error));
+        let issue = with_certificate_remedy(Issue::of_node("node_unchecked", *node, &what), error);
+        // From a container or through a tunnel, a healthy node may be out of reach.
+        let all = if issue.remedy.is_some() { &mut issues.problems } else { &mut issues.warnings };
+        all.push(issue);
+    }
+}
+
+/// Of the causes of a failed connection, only a rejected certificate tells what to do.
+fn with_certificate_remedy(issue: Issue, error: &Error) -> Issue {
+    let is_rejected = error.chain().any(|cause| cause.is::<CertificateProblem>());
+    if is_rejected { issue.with(Action::Configure) } else { issue }
 }
 
 fn text(prefix: &str, issues: &[Issue]) -> String {

@@ -1,9 +1,9 @@
 //! Collects the state of a cluster from one of its nodes, with or without a metadata quorum.
 
 use crate::connect::BrokerArg;
-use anyhow::{Context, Result};
+use anyhow::{Context, Error, Result};
 use bytes::Bytes;
-use sordini_client::host::{Instant, sleep};
+use sordini_client::host::{Instant, in_parallel, sleep};
 use sordini_client::{Address, Cluster, Connection, ErrorCode, RETRY_BACKOFF, Security};
 use sordini_client::{check_code, is_disconnected, is_retriable};
 use sordini_core::api::describe_quorum::HEALTH_TAG;
@@ -145,8 +145,7 @@ pub fn take_current(broker: &BrokerArg, configs: Configs) -> Result<(Survey, boo
         return Ok((first, true));
     }
     let current = address.and_then(|text| {
-        let (host, port) = text.rsplit_once(':')?;
-        let address = Address { host: host.to_owned(), port: port.parse().ok()? };
+        let address = parse_address(&text)?;
         Connection::open(&address, &first.security, PROBE_TIMEOUT).ok()?;
         from_node(&address, &first.security, configs).ok()
     });
@@ -157,6 +156,11 @@ pub fn take_current(broker: &BrokerArg, configs: Configs) -> Result<(Survey, boo
         }
         None => (first, false),
     })
+}
+
+fn parse_address(text: &str) -> Option<Address> {
+    let (host, port) = text.rsplit_once(':')?;
+    Some(Address { host: host.to_owned(), port: port.parse().ok()? })
 }
 
 fn attempt(broker: &BrokerArg, configs: Configs) -> Result<Survey> {
@@ -261,6 +265,17 @@ fn impairment(replica: &ReplicaState) -> Option<&'static str> {
 }
 
 impl Survey {
+    /// Connects to the other nodes that are up, and returns the failures.
+    pub fn unreachable_except(&self, skipped: &[i32]) -> Vec<(i32, Error)> {
+        let others = self.nodes.iter().filter(|(id, _)| !skipped.contains(id));
+        let up =
+            others.filter_map(|(id, node)| Some((*id, parse_address(node.address.as_ref()?)?)));
+        let connect = |(id, address): &(i32, Address)| {
+            Some((*id, Connection::open(address, &self.security, PROBE_TIMEOUT).err()?))
+        };
+        in_parallel(&Vec::from_iter(up), connect).into_iter().flatten().collect()
+    }
+
     /// A voter is in sync if it has the metadata up to `committed`.
     fn add_quorum(&mut self, quorum: &QuorumPartition, committed: i64) {
         self.controller = (quorum.leader_id >= 0).then_some(quorum.leader_id);
