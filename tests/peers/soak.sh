@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Three real nodes under kills, link cuts and reassignments; --help lists the options.
+# Real nodes under faults for minutes or hours; --help lists the options.
 # Installs its Python packages below target/.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)

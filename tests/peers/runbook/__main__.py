@@ -1,9 +1,9 @@
 """Follows docs/runbook.md on real nodes, while a real Prometheus evaluates package/alerts.yml.
 
 The load is that of the soak test: an idempotent producer, a group that copies its records in
-transactions, and a group that reads both topics. Until the disks are destroyed, nothing may be lost
-or duplicated. After the restore, all that was acknowledged before the backup must be there, and the
-copiers must complete their work exactly once.
+transactions, and a consumer group and a share group that read both topics. Until the disks are
+destroyed, nothing may be lost or duplicated. After the restore, all that was acknowledged before
+the backup must be there, and the copiers must complete their work exactly once.
 """
 
 import argparse
@@ -19,9 +19,9 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from failover import ROOT
-from soak.__main__ import WORK, stop, wait
-from soak.audit import COPIES, NUMBERS, PARTITIONS, History, Logs, audit, report
-from soak.clients import COPIERS, READERS, Client, Copier, Numbers, OffsetMonitor, Reader, read_logs
+from soak.audit import COPIES, NUMBERS, PARTITIONS, History, Logs, report
+from soak.clients import Copier, read_logs
+from soak.run import WORK, Workloads, await_progress, stop, wait
 from soak.security import Security, secured
 
 from . import steps
@@ -64,39 +64,25 @@ def take(step: Step, cluster: Cluster, prometheus: Prometheus) -> None:
     step(cluster, prometheus)
 
 
-def await_progress(history: History) -> None:
-    """Every workload must get on between two steps, or a step would prove nothing."""
-    before = history.counts.copy()
-    wait(history, "the workloads", lambda: all(history.counts[w] > before[w] for w in WORK))
-    steps.require(not history.violations, "the load has failed")
-
-
 def operate(cluster: Cluster, prometheus: Prometheus, history: History) -> tuple[Logs, set[str]]:
     """Returns the records and the transactions that were acknowledged before the last backup."""
     cluster.found(1, 2, 3)
     steps.watch_members(cluster, prometheus)
     cluster.wait_until_whole()
     cluster.provision()
-    producer = Numbers(cluster, history, RATE)
-    members: list[Client] = [Copier(n, cluster, history, 1) for n in range(2)]
-    members.append(Reader("reader", cluster, history))
-    monitors = [OffsetMonitor(group, cluster, history) for group in (COPIERS, READERS)]
-    for client in [producer, *members, *monitors]:
-        client.start()
-    await_progress(history)
+    workloads = Workloads(cluster, history, RATE, seed=1)
+    workloads.start()
+    await_progress(history, WORK)
     for step in BEFORE_THE_LAST_BACKUP:
         take(step, cluster, prometheus)
-        await_progress(history)
+        # Otherwise the step would prove nothing.
+        await_progress(history, WORK)
     owed = {p: log.copy() for p, log in history.acknowledged.items()}, history.committed.copy()
     take(steps.back_up, cluster, prometheus)
-    await_progress(history)
+    await_progress(history, WORK)
 
-    stop(history, [producer])
-    logs = history.consumed.values()
-    wait(history, "the groups to catch up", lambda: sum(map(len, logs)) >= 2 * history.sent)
-    stop(history, members)
-    stop(history, monitors)
-    history.violations += audit(history, read_logs(cluster, history))
+    workloads.finish()
+    workloads.audit()
     return owed
 
 

@@ -1,1 +1,1 @@
-"""Three real nodes under kills, link cuts and reassignments. `soak.sh` runs it."""
+"""Real nodes under faults for minutes or hours. `soak.sh` runs it."""

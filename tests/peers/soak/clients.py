@@ -4,6 +4,7 @@ import logging
 import random
 import threading
 import time
+from collections.abc import Iterator, Sequence
 from concurrent.futures import Future, wait
 from contextlib import closing
 from typing import Any
@@ -11,7 +12,7 @@ from typing import Any
 import confluent_kafka as kafka
 from kills import Record, take
 
-from .audit import ALL, COPIES, NUMBERS, PARTITIONS, TOPICS, History, Logs, Offsets
+from .audit import ALL, COPIES, NUMBERS, PARTITIONS, TOPICS, History, Logs, Offsets, Partition
 from .cluster import Cluster
 
 COPIERS, READERS = "soak-copiers", "soak-readers"
@@ -30,11 +31,18 @@ def consumer(cluster: Cluster, group: str, more: dict[str, Any] | None = None) -
         "isolation.level": "read_committed",
         "auto.offset.reset": "earliest",
         "enable.auto.commit": False,
-        "session.timeout.ms": 6000,
-        "heartbeat.interval.ms": 1000,
         "check.crcs": True,
+        **(more or {}),
     }
-    return kafka.Consumer(cluster.client(keys | (more or {})))
+    if keys.get("group.protocol") != "consumer":  # whose timers the broker sets
+        keys |= {"session.timeout.ms": 6000, "heartbeat.interval.ms": 1000}
+    return kafka.Consumer(cluster.client(keys))
+
+
+def persistent_producer(cluster: Cluster) -> kafka.Producer:
+    """It is idempotent and never gives up, so each record must be stored exactly once."""
+    keys = {"enable.idempotence": True, "message.timeout.ms": 0, "queue.buffering.max.messages": 0}
+    return kafka.Producer(cluster.client(keys))
 
 
 def listed(offsets: Offsets) -> list[kafka.TopicPartition]:
@@ -73,17 +81,16 @@ class Client(threading.Thread):
 
 
 class Numbers(Client):
-    """An idempotent producer that never gives up, so each number must be stored exactly once."""
+    """Writes consecutive numbers, to the partitions in turn."""
 
     def __init__(self, cluster: Cluster, history: History, rate: float) -> None:
         super().__init__("producer", cluster, history)
         self.rate = rate
 
     def work(self) -> None:
-        keys = {"enable.idempotence": True, "message.timeout.ms": 0}
-        producer = kafka.Producer(self.cluster.client(keys | {"queue.buffering.max.messages": 0}))
+        producer = persistent_producer(self.cluster)
         began = time.monotonic()
-        while not self.stopping.wait(0.03):
+        while not self.stopping.wait(0.03 + self.cluster.rest):
             for n in range(self.history.sent, int((time.monotonic() - began) * self.rate)):
                 producer.produce(NUMBERS, str(n), partition=n % PARTITIONS, on_delivery=self.done)
                 self.history.sent = n + 1
@@ -126,7 +133,7 @@ class Copier(Client):
         member.subscribe([NUMBERS], on_revoke=lambda *_: self.batch.clear())
         while not self.stopping.is_set():
             self.batch.clear()
-            deadline = time.monotonic() + 0.1
+            deadline = time.monotonic() + 0.1 + self.cluster.rest
             while len(self.batch) < BATCH and time.monotonic() < deadline:
                 if (message := member.poll(0.05)) is not None and not message.error():
                     self.batch.append(take(message))
@@ -177,11 +184,15 @@ class Copier(Client):
 class Reader(Client):
     """A read_committed member that reads both topics and commits without transactions."""
 
+    def __init__(self, cluster: Cluster, history: History, protocol: str) -> None:
+        super().__init__("reader", cluster, history)
+        self.protocol = protocol
+
     def work(self) -> None:
-        with closing(consumer(self.cluster, READERS)) as member:
+        with closing(consumer(self.cluster, READERS, {"group.protocol": self.protocol})) as member:
             member.subscribe(list(TOPICS))
             while not self.stopping.is_set():
-                deadline = time.monotonic() + 0.2
+                deadline = time.monotonic() + 0.2 + self.cluster.rest
                 while time.monotonic() < deadline:
                     if (message := member.poll(0.05)) is not None:
                         self.read(message)
@@ -217,7 +228,7 @@ class OffsetMonitor(Client):
 
     def work(self) -> None:
         with closing(consumer(self.cluster, self.name)) as outsider:
-            while not self.stopping.wait(0.1):
+            while not self.stopping.wait(0.1 + self.cluster.rest):
                 self.check(outsider)
             while not self.check(outsider):
                 time.sleep(0.1)
@@ -233,21 +244,26 @@ class OffsetMonitor(Client):
         return len(offsets) == len(ALL)
 
 
-def read_logs(cluster: Cluster, history: History) -> Logs:
+def read_all(cluster: Cluster, partitions: Sequence[Partition]) -> Iterator[kafka.Message]:
     """All committed records."""
-    logs: Logs = {partition: {} for partition in ALL}
     with closing(consumer(cluster, "soak-audit", {"enable.partition.eof": True})) as auditor:
-        auditor.assign(listed(dict.fromkeys(ALL, 0)))
+        auditor.assign(listed(dict.fromkeys(partitions, 0)))
         ended: set[object] = set()
         deadline = time.monotonic() + TIMEOUT
-        while len(ended) < len(ALL):
+        while len(ended) < len(partitions):
             if time.monotonic() > deadline:
                 raise TimeoutError(f"the audit reached the end only of {ended}")
             if (message := auditor.poll(1)) is None:
                 continue
             if (error := message.error()) is None:
-                note(history, logs, message)
+                yield message
                 deadline = time.monotonic() + TIMEOUT
             elif error.code() == kafka.KafkaError._PARTITION_EOF:
                 ended.add((message.topic(), message.partition()))
+
+
+def read_logs(cluster: Cluster, history: History) -> Logs:
+    logs: Logs = {partition: {} for partition in ALL}
+    for message in read_all(cluster, ALL):
+        note(history, logs, message)
     return logs

@@ -28,6 +28,9 @@ SETTINGS = [
 class Cluster(failover.Cluster):
     """Nodes are launched without waiting for them, since one that is cut off is never ready."""
 
+    # Seconds that clients add to each round of their work, for a lighter load.
+    rest = 0.0
+
     def __init__(self, directory: Path, program: str, security: Security) -> None:
         self.directory, self.program, self.security = directory, program, security
         self.listen = {node: reserve_address() for node in NODES}
@@ -64,14 +67,19 @@ class Cluster(failover.Cluster):
         """Creates the topics, and the user of a secured cluster."""
         for topic in TOPICS:
             self.ask("topic", "create", topic, f"--partitions={PARTITIONS}", "--replicas=3")
-        if login := self.security.client:
-            user, password = login["sasl.username"], login["sasl.password"]
-            command = self.command("user", "add", user)
-            subprocess.run(command, input=password, text=True, check=True, capture_output=True)
+        if self.security.client:
+            user = self.add_user()
             resources = [f"--topic={topic}" for topic in TOPICS]
             resources += ["--group=soak-*", "--transactional-id=soak-*"]
             self.ask("acl", "add", user, "read,write", *resources)
             self.ask("acl", "add", user, "alter-configs", "--group=soak-*")
+
+    def add_user(self) -> str:
+        """Adds the workloads' user, and returns its name."""
+        user, password = (self.security.client[f"sasl.{key}"] for key in ("username", "password"))
+        command = self.command("user", "add", user)
+        subprocess.run(command, input=password, text=True, check=True, capture_output=True)
+        return user
 
     def check_alive(self) -> None:
         self.running.check_alive()

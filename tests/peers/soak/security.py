@@ -26,6 +26,15 @@ class Security:
     # The workloads' user, for librdkafka. Its password and its ACLs are in the metadata log.
     client: dict[str, str] = field(default_factory=dict)
 
+    def java(self) -> str:
+        """The workloads' login, as the properties of a Java client."""
+        user, password = self.client["sasl.username"], self.client["sasl.password"]
+        return (
+            f"security.protocol=SASL_SSL\nsasl.mechanism={MECHANISM}\nssl.truststore.type=PEM\n"
+            f"ssl.truststore.location={self.client['ssl.ca.location']}\n"
+            f'sasl.jaas.config={MODULE} username="{user}" password="{password}";\n'
+        )
+
 
 def secured(directory: Path) -> Security:
     """Makes certificates and passwords for one run, in a new directory."""

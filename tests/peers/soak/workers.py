@@ -58,6 +58,7 @@ class Worker(Client):
         messages = member.poll(0.01)
         if not len(messages):
             self.drained = began
+            self.stopping.wait(self.cluster.rest / 4)
             return
         for message in messages:
             if error := message.error():

@@ -1,0 +1,1 @@
+"""Five secured nodes and a standby with every feature on: `soak.sh --everything`."""
