@@ -45,14 +45,14 @@ def stop(history: History, clients: Sequence[Client]) -> None:
             history.violations.append(f"{client.name} has not stopped after {RECOVERY} s")
 
 
-def await_progress(history: History, work: Sequence[str]) -> None:
+def await_progress(history: History, work: Sequence[str], seconds: int = RECOVERY) -> None:
     """Waits until each of these counts has risen."""
-    before, deadline = history.counts.copy(), time.monotonic() + RECOVERY
+    before, deadline = history.counts.copy(), time.monotonic() + seconds
     while idle := [what for what in work if history.counts[what] == before[what]]:
         if history.violations:
             raise RuntimeError("the workloads have failed")
         if time.monotonic() > deadline:
-            raise TimeoutError(f"no {', '.join(idle)} for {RECOVERY} s on a healthy cluster")
+            raise TimeoutError(f"no {', '.join(idle)} for {seconds} s on a healthy cluster")
         time.sleep(0.1)
 
 

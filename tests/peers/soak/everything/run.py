@@ -20,6 +20,8 @@ from .clusters import Standby, Tiered
 from .faults import KINDS, Failures
 from .sampler import Sampler
 
+# Seconds until all clients work. On a busy machine, the JVM alone takes over a minute.
+STARTUP = 600
 TIERED = [*numbers.TOPICS, PAYMENTS, TOTALS]
 GROUPS = {COPIERS: "classic", READERS: "consumer", WORKERS: "share", APPLICATION: "streams"}
 
@@ -77,7 +79,7 @@ def everything(
         found(cluster, standby)
         for client in workloads, payer, streams, historian:
             client.start()
-        await_progress(history, work)
+        await_progress(history, work, STARTUP)
         check_setup(cluster)
         faults = Failures(standby, history, args.seed, seconds, work)
         endure(history, args.minutes, [faults, sampler], KINDS, work)
