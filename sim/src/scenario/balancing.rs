@@ -1,7 +1,7 @@
-//! The keys `racks` and `disk_bytes` of a scenario, and the swarm's runs under steady load.
+//! The keys `racks` and `disk_bytes` of a scenario, and the swarm's draw of steady load.
 //!
-//! Such a run has up to nine nodes and few clients, so that each move of the balancer can be
-//! judged. All else is drawn independently: here, in [`placement`], and as a mirror.
+//! Steady load is a dimension of ordinary runs ([`add`]). Random workloads and faults make the
+//! balancer's moves unpredictable, so some runs have it [`alone`], on up to nine nodes.
 
 use super::draft::{Draft, Keys, keys, own, set};
 use super::shape::Shape;
@@ -13,7 +13,15 @@ use toml::Table;
 pub(super) const DRAWN_HERE: &[&str] =
     &["balance_admin", "flapping", "node_lost", "rack_down", "skewed"];
 
-/// One seed in so many gets such a run.
+/// Their operators start, stop and remove nodes themselves.
+pub(super) const OPERATORS: &[&str] = &["operator", "unclean"];
+/// These keep the feature level too low for `balance_admin`, or expect to be the only writer of
+/// a topic's configs.
+pub(super) const AGAINST_ADMIN: &[&str] = &["configs", "features", "release"];
+/// These create topics with a single replica.
+pub(super) const AGAINST_LOSS: &[&str] = &["new_topics", "topics"];
+
+/// One seed in so many gets steady load alone.
 const ONE_IN: u64 = 20;
 
 /// Where the nodes of a cluster stand, and how large their disks are.
@@ -46,8 +54,8 @@ const DIMENSIONS: [(u64, placement::Dimension); 12] = [
     (11, placement::racks),
     (1, resizing),
     (6, admin),
-    (8, |chance, draft, _| outage(chance, draft, 2)),
-    (2, |chance, draft, shape| outage(chance, draft, shape.span_s)),
+    (8, |chance, draft, shape| outage(chance, draft, shape, 2)),
+    (2, |chance, draft, shape| outage(chance, draft, shape, shape.span_s)),
     (3, sickness),
     (12, restarts),
     (4, clients),
@@ -61,8 +69,32 @@ const DIMENSIONS: [(u64, placement::Dimension); 12] = [
 const UNSTEADY: &[&str] =
     &["crash_loop", "disk_full", "disk_stuck", "moves", "sync_hangs", "tiering"];
 
-/// The scenario of a seed that gets steady load.
-pub(super) fn draw(seed: u64) -> Option<Draft> {
+/// Adds steady load to some ordinary runs, with an operator and lasting faults for the balancer.
+pub(super) fn add(seed: u64, draft: &mut Draft, shape: &Shape) {
+    let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX - 14), Purpose::Scenario);
+    // Replicas can move only if there is a spare node.
+    let is_drawn = shape.admits("skewed") && chance.odds(1, if shape.nodes > 3 { 6 } else { 18 });
+    if !is_drawn || !placement::may_balance(draft, shape) {
+        return;
+    }
+    if !draft.broker.contains_key("balance.interval.ms") {
+        placement::balancing(chance, draft, shape);
+    }
+    traffic(chance, draft, shape);
+    if chance.odds(1, 2) && !draft.has(AGAINST_ADMIN) {
+        admin(chance, draft, shape);
+    }
+    if chance.odds(2, 3) {
+        outage(chance, draft, shape, shape.span_s);
+    }
+    if chance.odds(1, 3) {
+        let mend = *chance.pick(&[FOR_GOOD, "2500ms"]);
+        draft.fault("flapping", 1, (900, shape.span_s), mend, Table::new());
+    }
+}
+
+/// The scenario of a seed that gets steady load without the ordinary workloads and faults.
+pub(super) fn alone(seed: u64) -> Option<Draft> {
     let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX - 1), Purpose::Scenario);
     if !chance.odds(1, ONE_IN) || seed & super::tiering::ALWAYS_TIERED != 0 {
         return None;
@@ -77,7 +109,7 @@ pub(super) fn draw(seed: u64) -> Option<Draft> {
         }
     }
     // Nor can they be while both the load and the nodes that can take it change.
-    let shifts = draft.values("hot").count() > 0 || draft.has(&["operator"]);
+    let shifts = draft.sets("hot") || draft.has(&["operator"]);
     let has_unfit_node = draft.has(&["disk_slow", "eio", "flapping", "node_lost", "rack_down"]);
     if draft.has(UNSTEADY) || shifts && has_unfit_node {
         set!(draft.head, steady = false);
@@ -91,6 +123,7 @@ fn settings(chance: &mut Chance, shape: &Shape) -> Draft {
     let span = format!("{}s", shape.span_s);
     Draft {
         head: keys!(span = span, cluster = true, nodes = shape.nodes, replicas = shape.replicas),
+        topics: vec![keys!(name = "t")],
         storage: keys!(size = "tiny", cache_bytes_max = 65536, backlog_bytes_max = 262144)
             .and(keys!(write_bytes_min = 8192, write_linger_ms = 300, retry_ms = 100))
             .and(keys!(piece_bytes_max = 32768, sync_bytes_max = 65536)),
@@ -125,9 +158,11 @@ pub(super) fn has_small_disks(draft: &Draft) -> bool {
 
 /// Hot partitions, records that nearly fill the disks, or just enough for syncs to be measured.
 fn traffic(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+    // Beside other workloads, the traffic is lower, and disk sizes come from `placement::disks`.
+    let is_alone = draft.loads.is_empty();
     let (partitions, rate, own) = match chance.below(if shape.nodes > 6 { 1 } else { 7 }) {
         0..3 => (6, "40/s", keys!(traffic = 1000, round = "150ms", fill = 30_000)),
-        3 | 4 => {
+        3 | 4 if is_alone => {
             let sizes = [600_000, 600_000, 600_000, 600_000, 670_000, 670_000, 670_000, 900_000];
             let sizes: Vec<u64> = (0..shape.nodes).map(|_| *chance.pick(&sizes)).collect();
             set!(draft.head, disk_bytes = sizes);
@@ -141,12 +176,14 @@ fn traffic(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
         _ => {
             set!(draft.broker, "balance.mode" = "full", "balance.min.rate" = 1000);
             let (hot, heat) = (chance.pick(&[1, 2, 2, 3]), chance.pick(&[3, 5, 12]));
-            let own = keys!(traffic = 16000, hot = hot, heat = heat, stride = shape.nodes)
+            let bytes = if is_alone { 16000 } else { 6000 };
+            let own = keys!(traffic = bytes, hot = hot, heat = heat, stride = shape.nodes)
                 .maybe("shift", *chance.pick(&[None, None, Some("700ms"), Some("2s")]));
             (2 * shape.nodes, "100/s", own.and(keys!(cycle = chance.pick(&[2, 16]))))
         }
     };
-    draft.topics.push(keys!(name = "t", partitions = partitions));
+    // A topic that a client creates automatically gets as many as the first.
+    draft.topics.iter_mut().for_each(|topic| set!(topic, partitions = partitions));
     load(draft, "skewed", rate, own);
 }
 
@@ -164,19 +201,23 @@ fn admin(chance: &mut Chance, draft: &mut Draft, _: &Shape) {
     let mut does = vec![if has_small_disks(draft) { "explain" } else { "reassign explain" }];
     let others = ["advise", "demote", "pause resume", "pin", "racks"];
     does.extend(others.into_iter().filter(|_| chance.odds(1, 4)));
-    if !draft.has(&["operator"]) {
+    if !draft.has(OPERATORS) {
         load(draft, "balance_admin", "3/s", keys!(does = does.join(" ")));
     }
 }
 
 /// A node or its rack goes down in the second before `to_s`, with or without its disk.
-fn outage(chance: &mut Chance, draft: &mut Draft, to_s: u64) {
+fn outage(chance: &mut Chance, draft: &mut Draft, shape: &Shape, to_s: u64) {
     let to_s = to_s.max(if has_small_disks(draft) || chance.odds(1, 3) { 3 } else { 2 });
     let (kind, own) = match chance.below(5) {
-        // It starts and stops machines itself.
-        _ if draft.has(&["operator"]) => return,
-        0 | 1 => ("rack_down", Table::new()),
-        n => ("node_lost", keys!(rack = n == 2)),
+        _ if draft.has(OPERATORS) => return,
+        n @ 2.. if shape.admits("node_lost") && !draft.has(AGAINST_LOSS) => {
+            draft.remove_tool();
+            let moves = draft.loads.iter_mut().filter(|load| load.text("kind") == Some("moves"));
+            moves.for_each(|load| set!(load, replicas_min = 3));
+            ("node_lost", keys!(rack = n == 2))
+        }
+        _ => ("rack_down", Table::new()),
     };
     let own = own.and(keys!(where = chance.pick(&["any", "any", "controller"])));
     let mend = *chance.pick(&[FOR_GOOD, FOR_GOOD, "5500ms"]);

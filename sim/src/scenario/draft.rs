@@ -122,6 +122,21 @@ impl Draft {
         settings.into_iter().chain(&self.loads).filter_map(move |table| table.get(key))
     }
 
+    /// Whether a key has any such value.
+    pub fn sets(&self, key: &str) -> bool {
+        self.values(key).next().is_some()
+    }
+
+    /// Whether a fault stays until an operator remedies it.
+    pub fn has_incident(&self) -> bool {
+        self.faults.iter().any(|fault| fault.text("mend") == Some("never"))
+    }
+
+    pub fn remove_tool(&mut self) {
+        self.head.remove("tool");
+        self.restore.clear();
+    }
+
     pub fn has_retention(&self) -> bool {
         ["log.retention.bytes", "log.retention.ms"].iter().any(|key| self.broker.contains_key(*key))
     }

@@ -7,7 +7,7 @@
 use super::Scenario;
 use super::draft::{Draft, Keys, keys, own, set};
 use super::features;
-use super::file_system::{self, DRAWN_HERE};
+use super::file_system;
 use super::focus::Focus;
 use super::queues;
 use super::recycling;
@@ -16,7 +16,7 @@ use super::shape::{DESTRUCTIVE, GARBLED_JOURNAL, Shape};
 use super::tiering;
 use crate::chance::{Chance, Entity, Purpose};
 use crate::fault::target::Trigger;
-use crate::fault::{FAULTS, KINDS, PATIENT};
+use crate::fault::{KINDS, PATIENT};
 use crate::load::LOADS;
 use toml::Table;
 
@@ -35,7 +35,7 @@ pub(super) fn draft_of(seed: u64) -> Draft {
 }
 
 pub(super) fn ordinary(seed: u64) -> Draft {
-    super::balancing::draw(seed).unwrap_or_else(|| under_random_load(seed))
+    super::balancing::alone(seed).unwrap_or_else(|| under_random_load(seed))
 }
 
 fn under_random_load(seed: u64) -> Draft {
@@ -107,6 +107,7 @@ fn under_random_load(seed: u64) -> Draft {
     super::timeouts::draw(seed, &mut draft, shape);
     super::reach::aim(seed, &mut draft);
     super::placement::draw(seed, &mut draft, shape);
+    super::balancing::add(seed, &mut draft, shape);
     super::misleading::draw(seed, &mut draft, shape);
     draft
 }
@@ -445,19 +446,16 @@ pub(super) fn permits(shape: &Shape, own: &Table) -> bool {
 pub(super) fn faults(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
     let (span_s, over_budget) = (shape.span_s, shape.is_destructive);
     let share = *chance.pick(if shape.is_small { &[8, 15, 30] } else { &[2, 3, 5] });
-    let is_allowed = |name| {
-        shape.allows(name) && !DRAWN_HERE.contains(&name) && !tiering::DRAWN_HERE.contains(&name)
-    };
-    let allowed: Vec<_> = FAULTS.iter().filter(|row| is_allowed(row.name)).collect();
+    let allowed = shape.faults();
     let sure = chance.index(allowed.len());
     let kind = chance.odds(2, 3).then(|| *chance.pick(KINDS)).filter(|_| !over_budget);
     let kind = kind.filter(|_| !shape.is_small);
-    for (n, row) in allowed.into_iter().enumerate() {
-        let akin = kind.is_some_and(|kind| kind.contains(&row.name));
+    for (n, name) in allowed.into_iter().enumerate() {
+        let akin = kind.is_some_and(|kind| kind.contains(&name));
         let exists = match kind {
             Some(_) if akin => chance.odds(3, 4),
             Some(_) => chance.odds(1, 8),
-            None if DESTRUCTIVE.contains(&row.name) => chance.odds(1, share.min(5)),
+            None if DESTRUCTIVE.contains(&name) => chance.odds(1, share.min(5)),
             None => chance.odds(1, share),
         };
         if n != sure && !exists {
@@ -466,7 +464,7 @@ pub(super) fn faults(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
         // Some twice, each in its own way.
         for _ in 0..1 + u64::from(chance.odds(1, if akin { 2 } else { 4 })) {
             let own = loop {
-                let own = own(chance, row.name);
+                let own = own(chance, name);
                 if permits(shape, &own) {
                     break own;
                 }
@@ -474,13 +472,13 @@ pub(super) fn faults(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
             let own = aimed(chance, shape, own);
             let most = if akin { 16 } else { 8 };
             let times = 1 + chance.below(if shape.is_small { 3 } else { most });
-            let mends = match PATIENT.contains(&row.name) && !over_budget {
+            let mends = match PATIENT.contains(&name) && !over_budget {
                 true => ["20ms..500ms", "100ms..3s", "1s..6s"],
                 false => ["1ms..20ms", "20ms..500ms", "100ms..3s"],
             };
             let mend = chance.pick(&mends);
             let from = if chance.odds(1, 3) { 0 } else { chance.below(span_s * 500) };
-            draft.fault(row.name, times, (from, span_s), mend, own);
+            draft.fault(name, times, (from, span_s), mend, own);
         }
     }
     // Every other fault may find nothing to harm.

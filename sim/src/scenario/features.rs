@@ -5,7 +5,6 @@ use super::draft::{Draft, Keys, keys, own};
 use super::draw::{load, permits};
 use super::shape::{GARBLED_JOURNAL, Shape};
 use crate::chance::{Chance, Entity, Purpose};
-use crate::fault::FAULTS;
 use crate::marks::MarkSet;
 use toml::Table;
 
@@ -76,7 +75,7 @@ pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
     }
     let has_short_journal = draft.storage.number("journal_file_bytes") == Some(20480);
     if !shape.is_cluster() && !shape.is_destructive && has_short_journal && chance.odds(1, 3) {
-        unsynced_checkpoints(draft, shape);
+        unsynced_checkpoints(draft, shape.span_s.min(4));
     }
     if chance.odds(1, 6) {
         add(chance, draft, shape, "mixed");
@@ -121,9 +120,9 @@ fn damage_and_restart(draft: &mut Draft, shape: &Shape) {
 }
 
 /// A process dies before a checkpoint's name is durable, and its successors lose power.
-fn unsynced_checkpoints(draft: &mut Draft, shape: &Shape) {
+pub(super) fn unsynced_checkpoints(draft: &mut Draft, until_s: u64) {
     draft.load("produce", keys!(rate = "100/s", clients = 3, timeout = "500ms", bytes = "0..1000"));
-    let when = (300, shape.span_s.min(4));
+    let when = (300, until_s);
     let own = keys!(verb = "sync_dir", role = "checkpoint", end = "kill", rest = "1us");
     draft.fault("crash_at", 16, when, "2s", own);
     let own = keys!(every = "2ms..80ms", power = 16, rest = "1ms..2ms");
@@ -156,13 +155,8 @@ fn moments(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
         [super::queues::MARKS, super::recycling::MARKS, super::tiering::MARKS, super::focus::MARKS]
             .concat();
     marks.retain(|mark| !drawn_elsewhere.contains(&mark.as_str()));
-    let is_allowed = |name: &&str| {
-        shape.allows(name)
-            && !super::file_system::DRAWN_HERE.contains(name)
-            && !super::tiering::DRAWN_HERE.contains(name)
-    };
-    let any: Vec<&str> = FAULTS.iter().map(|row| row.name).filter(is_allowed).collect();
-    let endings: Vec<&str> = ENDINGS.iter().copied().filter(is_allowed).collect();
+    let any = shape.faults();
+    let endings: Vec<&str> = ENDINGS.iter().copied().filter(|name| any.contains(name)).collect();
     for _ in 0..*chance.pick(&[0, 0, 1, 2]) {
         let kinds = if chance.odds(2, 3) { &endings } else { &any };
         let kind = *chance.pick(kinds);

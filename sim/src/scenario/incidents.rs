@@ -28,8 +28,7 @@ pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
         }
         3 | 6 | 7 if may_lose_node => {
             // With fewer replicas, partitions lose their majority or their only copy.
-            if draft.values("min.insync.replicas").chain(draft.values("queue_insync")).count() == 0
-            {
+            if !draft.sets("min.insync.replicas") && !draft.sets("queue_insync") {
                 set!(draft.head, replicas = shape.replicas.min(1 + chance.below(3)));
             }
             ("power_loss", Table::new())

@@ -17,7 +17,7 @@ use toml::Table;
 /// One seed in so many gets such a run.
 const ONE_IN: u64 = 16;
 /// Seeds with this bit always do.
-const ALWAYS_MIRRORED: u64 = 1 << 58;
+pub(super) const ALWAYS_MIRRORED: u64 = 1 << 58;
 
 /// Workloads and faults that give up acknowledged records, or keep the feature level too low.
 pub(super) const EXCLUDED_KINDS: &[&str] = &["release", "store_loses", "store_rollback"];
@@ -152,8 +152,7 @@ impl Scenario {
 /// The scenario of a seed that gets a mirror.
 pub(super) fn draw(seed: u64) -> Option<Draft> {
     let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX - 2), Purpose::Scenario);
-    let is_drawn = chance.odds(1, ONE_IN) && seed & super::tiering::ALWAYS_TIERED == 0;
-    if !is_drawn && seed & ALWAYS_MIRRORED == 0 {
+    if !chance.odds(1, ONE_IN) && seed & ALWAYS_MIRRORED == 0 {
         return None;
     }
     let (mut draft, span_s) = (0_u64..).find_map(|attempt| first(seed ^ (attempt << 40)))?;
@@ -186,12 +185,16 @@ fn first(seed: u64) -> Option<(Draft, u64)> {
     }
     let mut draft = ordinary(seed);
     set!(draft.head, steady = false);
+    // Most tiered runs end with a restore, so few would be left.
+    if draft.has(&["tiering"]) {
+        draft.remove_tool();
+    }
     // The remedy for a fault that stays may give up a disk.
     let has_few_replicas = draft.head.number("replicas").is_some_and(|count| count < 3);
     let is_excluded = draft.has(EXCLUDED_KINDS)
-        || EXCLUDED_KEYS.iter().any(|key| draft.values(key).next().is_some())
+        || EXCLUDED_KEYS.iter().any(|key| draft.sets(key))
         || super::balancing::has_small_disks(&draft)
-        || has_few_replicas && draft.faults.iter().any(|fault| fault.text("mend") == Some("never"));
+        || has_few_replicas && draft.has_incident();
     let span_s: u64 = draft.head.text("span")?.strip_suffix('s')?.parse().ok()?;
     (!is_excluded).then_some((draft, span_s))
 }

@@ -3,32 +3,7 @@
 //! A run is a scenario, a seed and a build. Everything is explicit in the text; what is given as a range is drawn from
 //! the seed, by whoever it belongs to. The text stays with the scenario, so that a failure can be written down.
 //!
-//! ```toml
-//! # Why: what this is about.   Seen: where such a thing happened.
-//! title = "power fails while two clients append"
-//! nodes = 1
-//! cluster = false                    # whether several are one cluster
-//! founders = 1                       # nodes that found it (all); an operator may add the others
-//! replicas = 1                       # default replication factor (all founders)
-//! seeds = 20                         # how many a plain run takes; or `seed = 7`, this one and no other
-//! span  = "60s"                      # the safety phase; then all faults end and everything must converge
-//! topic = { name = "t", partitions = 2 }
-//! [storage]
-//! size = "tiny"                      # tiny, small or default; single keys may follow
-//! [broker]
-//! "fetch.max.bytes" = 1024           # any of the broker's keys
-//! [[load]]
-//! kind = "produce"
-//! rate = "50/s"
-//! [[fault]]
-//! kind = "power_loss"
-//! when = "5s..40s"
-//! times = 3
-//! mend = "100ms..2s"
-//! [[check]]                          # without any, all checks run
-//! kind = "converged"
-//! within = "30s"
-//! ```
+//! `scenarios/README.md` has an example and all keys.
 
 mod balancing;
 mod draft;

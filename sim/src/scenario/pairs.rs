@@ -1,9 +1,9 @@
 //! How often the swarm draws each pair of features. This needs only the scenarios, and no runs.
 //!
 //! A feature is a workload, a fault, a tool, a setting, or something that happens to a topic. Two
-//! of the last kind count only on the same topic. What only [`balancing`] draws does not count.
+//! of the last kind count only on the same topic.
 
-use super::balancing;
+use super::balancing::{AGAINST_ADMIN, AGAINST_LOSS, DRAWN_HERE, OPERATORS};
 use super::draft::{Draft, Keys};
 use super::draw::draft_of;
 use super::reach::Need::{self, Is, Key};
@@ -67,6 +67,8 @@ const TRANSACTIONAL: &str = "topic transactional";
 const SHARED: &str = "topic shared";
 const OF_TOPICS: &[&str] = &[COMPACTED, BY_TIME, BY_SIZE, TRIMMED, TIERED, TRANSACTIONAL, SHARED];
 
+const OF_ADMIN: &str = "it needs the balancer's feature level, and changes a topic's configs";
+const OF_TOOLS: &str = "a tool's phase injects its own damage, and must know all that there is";
 const OF_MIGRATIONS: &str = "a migration's checks need level 4, and allow no loss or expiry";
 
 /// No feature of the first list comes with another of the second, besides [`EXCLUSIONS`].
@@ -88,8 +90,14 @@ const CONFLICTS: &[(&[&str], &[&str], &str)] = &[
         "it may shrink the cluster before the second disk is lost",
     ),
     (TOOLS, TOOLS, "a run ends with one tool"),
-    (TOOLS, DESTRUCTIVE, "a tool's phase injects its own damage, and must know all that there is"),
+    (TOOLS, DESTRUCTIVE, OF_TOOLS),
+    (TOOLS, &["node_lost"], OF_TOOLS),
     (&["balancing"], &["unclean"], "its operator replaces dead nodes by hand"),
+    (DRAWN_HERE, &["unclean"], "its operator replaces dead nodes by hand"),
+    (&["balance_admin", "node_lost", "rack_down"], OPERATORS, "they manage the nodes themselves"),
+    (&["balance_admin"], AGAINST_ADMIN, OF_ADMIN),
+    (&["balance_admin"], &["feature level 1"], OF_ADMIN),
+    (&["node_lost"], AGAINST_LOSS, "they create topics with a single replica"),
     (&["mirror"], TOOLS, "a backup of copies can tear a transaction, which its check forbids"),
     (&["mirror"], super::mirroring::EXCLUDED_KINDS, OF_MIGRATIONS),
     (&["mirror"], &["expiring IDs", "feature level 1", "relaxed flush"], OF_MIGRATIONS),
@@ -123,7 +131,6 @@ impl Default for Pairs {
         let mut names = vec![ONE_NODE];
         names.extend(SETTINGS.iter().map(|(name, _)| name).chain(OF_TOPICS).chain(TOOLS));
         names.extend(LOADS.iter().map(|row| row.name).chain(FAULTS.iter().map(|row| row.name)));
-        names.retain(|name| !balancing::DRAWN_HERE.contains(name));
         let index = names.iter().copied().zip(0..).collect();
         let counts = (1..=names.len()).map(|len| vec![0; len]).collect();
         Pairs { names, index, counts, runs: 0 }
@@ -138,7 +145,6 @@ impl Pairs {
 
     fn add_draft(&mut self, draft: &Draft) {
         let mut names: Vec<&str> = draft.kinds().collect();
-        names.retain(|name| !balancing::DRAWN_HERE.contains(name));
         names.extend((!draft.head.is_true("cluster")).then_some(ONE_NODE));
         names.extend(SETTINGS.iter().filter(|(_, sign)| sign.is_met(draft)).map(|(name, _)| *name));
         let is_drawn = |tool: &&str| tool.strip_prefix("tool ") == draft.head.text("tool");
@@ -311,6 +317,8 @@ fn topics(draft: &Draft) -> Vec<Vec<&'static str>> {
 mod tests {
     use super::*;
     use crate::scenario::draft::keys;
+    use crate::scenario::mirroring::ALWAYS_MIRRORED;
+    use crate::scenario::tiering::ALWAYS_TIERED;
 
     #[test]
     fn every_possible_pair_is_drawn_and_no_impossible_one() {
@@ -325,6 +333,17 @@ mod tests {
         }
         let wrong: Vec<Pair> = pairs.all().filter(is_wrong).collect();
         assert!(wrong.is_empty(), "draw these together, or correct CONFLICTS: {wrong:#?}");
+    }
+
+    #[test]
+    fn steady_load_meets_the_other_dimensions_and_the_ordinary_workloads_at_once() {
+        let has_all = |draft: Draft| {
+            ["racks", "disk_bytes", "mirror_interval_ms"].iter().all(|key| draft.sets(key))
+                && ["skewed", "tiering", "produce"].iter().all(|kind| draft.has(&[*kind]))
+        };
+        assert!(
+            (0..5000).map(|seed| draft_of(seed | ALWAYS_MIRRORED | ALWAYS_TIERED)).any(has_all)
+        );
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! Each has its own RNG stream, so it changes no other draw of a seed.
 
-use super::draft::{Draft, Keys, keys, own, set};
+use super::draft::{Draft, keys, own, set};
 use super::shape::Shape;
 use crate::chance::{Chance, Entity, Purpose};
 
@@ -42,10 +42,13 @@ pub(super) fn disks(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
     }
 }
 
-fn balancing(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
-    // These operators replace dead nodes by hand, and check the result.
-    let has_incident = draft.faults.iter().any(|fault| fault.text("mend") == Some("never"));
-    if !shape.is_small || has_incident || draft.has(&["unclean"]) {
+/// The operators of incidents and unclean elections replace dead nodes by hand, and check that.
+pub(super) fn may_balance(draft: &Draft, shape: &Shape) -> bool {
+    shape.is_small && !draft.has_incident() && !draft.has(&["unclean"])
+}
+
+pub(super) fn balancing(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+    if !may_balance(draft, shape) {
         return;
     }
     set!(draft.head, steady = false);

@@ -29,7 +29,7 @@ impl Need {
     pub fn is_met(self, draft: &Draft) -> bool {
         match self {
             Kind(kinds) => draft.has(kinds),
-            Key(key) => draft.values(key).next().is_some(),
+            Key(key) => draft.sets(key),
             Is(key, test) => draft.values(key).any(test),
             Not(need) => !need.is_met(draft),
             Any(needs) => needs.iter().any(|need| need.is_met(draft)),

@@ -1,6 +1,8 @@
 //! The shape of a swarm run, and the only table of what some runs leave out.
 
+use super::{balancing, file_system, misleading, tiering};
 use crate::chance::Chance;
+use crate::fault::FAULTS;
 
 /// Every seed from this one on draws a cluster; two thirds of the lower seeds do.
 pub const FIRST_CLUSTER: u64 = 1 << 60;
@@ -61,7 +63,15 @@ impl Shape {
 
     /// Whether a load or fault may be drawn with the others.
     pub fn allows(&self, name: &str) -> bool {
-        self.admits(name) && !super::misleading::DRAWN_HERE.contains(&name)
+        let elsewhere = [balancing::DRAWN_HERE, misleading::DRAWN_HERE];
+        self.admits(name) && !elsewhere.iter().any(|names| names.contains(&name))
+    }
+
+    /// The faults that any draw may choose from.
+    pub fn faults(&self) -> Vec<&'static str> {
+        let elsewhere = [file_system::DRAWN_HERE, tiering::DRAWN_HERE].concat();
+        let names = FAULTS.iter().map(|row| row.name);
+        names.filter(|name| self.allows(name) && !elsewhere.contains(name)).collect()
     }
 
     /// Whether a run of this shape may have it at all.
@@ -76,7 +86,6 @@ impl Shape {
             Runs::LastEpochs => self.has_last_epochs,
         };
         (self.is_destructive || !DESTRUCTIVE.contains(&name))
-            && !super::balancing::DRAWN_HERE.contains(&name)
             && !EXCLUSIONS.iter().any(|row| applies(row.runs) && row.names.contains(&name))
     }
 }
@@ -165,6 +174,21 @@ pub const EXCLUSIONS: &[Exclusion] = &[
         ],
         runs: Runs::SingleNodes,
         reason: "they need a second node",
+    },
+    Exclusion {
+        names: balancing::DRAWN_HERE,
+        runs: Runs::SingleNodes,
+        reason: "they are work for the balancer, which needs a second node",
+    },
+    Exclusion {
+        names: &["node_lost"],
+        runs: Runs::FewReplicas,
+        reason: "it waits until every log has a quorum without the node",
+    },
+    Exclusion {
+        names: &["node_lost"],
+        runs: Runs::Destructive,
+        reason: "damage to another replica would leave no intact majority",
     },
     Exclusion {
         names: DESTRUCTIVE.split_at(1).0,

@@ -111,40 +111,21 @@ pub fn storage(root: &Params<'_>) -> Result<StorageConfig, BadInput> {
 pub fn limits(root: &Params<'_>) -> Result<Limits, BadInput> {
     let mut limits = Limits::default();
     let Some(table) = root.table("limits")? else { return Ok(limits) };
-    let number = |key, default: u64| Ok(table.number(key, 1..1 << 31)?.unwrap_or(default));
-    limits.request_bytes_max = number("request_bytes_max", limits.request_bytes_max.into())? as u32;
-    limits.requests_in_flight_max =
-        number("requests_in_flight_max", limits.requests_in_flight_max as u64)? as usize;
-    limits.unsent_bytes_max = number("unsent_bytes_max", limits.unsent_bytes_max)?;
-    limits.fetch_bytes_max = number("fetch_bytes_max", limits.fetch_bytes_max.into())? as u32;
-    limits.fetch_sessions_max =
-        number("fetch_sessions_max", limits.fetch_sessions_max as u64)? as usize;
-    limits.partitions_max = number("partitions_max", limits.partitions_max as u64)? as usize;
-    limits.producers_per_partition_max =
-        number("producers_per_partition_max", limits.producers_per_partition_max as u64)? as usize;
-    limits.fetch_wait_ms_max = number("fetch_wait_ms_max", limits.fetch_wait_ms_max)?;
-    limits.fetch_pace_us = number("fetch_pace_us", limits.fetch_pace_us)?;
-    limits.group_log_bytes_min = number("group_log_bytes_min", limits.group_log_bytes_min)?;
-    limits.check_ns_max = number("check_ns_max", limits.check_ns_max)?;
-    limits.check_bytes_max = number("check_bytes_max", limits.check_bytes_max)?;
-    limits.replication_bytes_max = number("replication_bytes_max", limits.replication_bytes_max)?;
-    limits.intake_bytes_max = number("intake_bytes_max", limits.intake_bytes_max)?;
-    limits.mirror_interval_ms = number("mirror_interval_ms", limits.mirror_interval_ms)?;
-    limits.state_piece_bytes =
-        number("state_piece_bytes", limits.state_piece_bytes as u64)? as usize;
-    limits.messages_astray = number("messages_astray", limits.messages_astray)?;
-    limits.aborted_filed_min =
-        number("aborted_filed_min", limits.aborted_filed_min as u64)? as usize;
-    limits.scan_items_max = number("scan_items_max", limits.scan_items_max as u64)? as usize;
-    limits.compaction_keys_max =
-        number("compaction_keys_max", limits.compaction_keys_max as u64)? as usize;
-    limits.compaction_piece_bytes =
-        number("compaction_piece_bytes", limits.compaction_piece_bytes)?;
-    limits.chunk_bytes_max = number("chunk_bytes_max", limits.chunk_bytes_max)?;
-    limits.chunk_block_bytes =
-        number("chunk_block_bytes", limits.chunk_block_bytes as u64)? as usize;
-    limits.remote_cache_bytes = number("remote_cache_bytes", limits.remote_cache_bytes)?;
-    limits.store_timeout_ms = number("store_timeout_ms", limits.store_timeout_ms)?;
+    macro_rules! read {
+        ($($key:ident)+) => {$(
+            if let Some(number) = table.number(stringify!($key), 1..1 << 31)? {
+                limits.$key = number as _;
+            }
+        )+};
+    }
+    read! {
+        request_bytes_max requests_in_flight_max unsent_bytes_max fetch_bytes_max fetch_sessions_max
+        partitions_max producers_per_partition_max fetch_wait_ms_max fetch_pace_us
+        group_log_bytes_min check_ns_max check_bytes_max replication_bytes_max intake_bytes_max
+        mirror_interval_ms state_piece_bytes messages_astray aborted_filed_min scan_items_max
+        compaction_keys_max compaction_piece_bytes chunk_bytes_max chunk_block_bytes
+        remote_cache_bytes store_timeout_ms
+    }
     let first = |key, end: u64| Ok(table.number(key, 0..end)?.unwrap_or(0));
     let wait_ms = table.number("preferred_wait_ms", 0..1 << 31)?;
     limits.preferred_wait_ms = wait_ms.unwrap_or(limits.preferred_wait_ms);

@@ -2,6 +2,7 @@
 
 use super::Focus;
 use crate::scenario::draft::{keys, set};
+use crate::scenario::features::unsynced_checkpoints;
 
 #[rustfmt::skip]
 pub(super) const FOCUSES: &[Focus] = &[
@@ -12,12 +13,7 @@ pub(super) const FOCUSES: &[Focus] = &[
     Focus { span_s: 4, is_destructive: false, add: |_, d| {
         set!(d.storage, size = "tiny", journal_bytes = 65536, journal_file_bytes = 20480,
             journal_first_file_bytes = 20480, group_bytes_max = 8192);
-        d.loads.push(keys!(kind = "produce", rate = "100/s", clients = 3, timeout = "500ms",
-            bytes = "0..1000"));
-        d.faults.push(keys!(kind = "crash_at", verb = "sync_dir", role = "checkpoint", end = "kill",
-            rest = "1us", when = "300ms..4s", mend = "2s", times = 16));
-        d.faults.push(keys!(kind = "crash_storm", every = "2ms..80ms", power = 16,
-            rest = "1ms..2ms", when = "300ms..4s", mend = "1s..2s", times = 8));
+        unsynced_checkpoints(d, 4);
     } },
     // Shutdowns begin while acknowledged records are not synced.
     Focus { span_s: 3, is_destructive: false, add: |c, d| {
