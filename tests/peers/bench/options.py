@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from . import volume
+from .results import JAVA, RDKAFKA, RDKAFKAS
 from .workloads import BULK, LOADS, SPREAD_FEW, Load
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -39,6 +40,7 @@ PARTS = {
 WITH_KAFKA = {"startup", "loads", "synced", "fixed", "tls", "rates", "cold", "tools", "shares"}
 THREE_NODES = {"groups", "partitions", "failover"}
 WITH_KAFKA |= {"compressed", "mirror", *THREE_NODES}
+CLIENTS = {"rdkafka": RDKAFKA, "rdkafkas": RDKAFKAS, "java": JAVA}
 # The defaults under --targets.
 TARGETS = {"only": "loads,synced,fixed,tools", "seconds": 24.0}
 ONE_NODE = {"startup", "cold", "validation", "threads", "budget", "idle"}
@@ -51,6 +53,7 @@ AFFECTED = {
     - {"startup", "partitions", "failover", "mirror"},
     ("--idle-partitions", "idle_partitions"): {"idle"},
     ("--partitions", "partitions"): {"partitions", "failover"},
+    ("--libraries", "libraries"): {"partitions"},
 }
 
 
@@ -70,6 +73,7 @@ class Options:
     retention_mib: int
     idle_partitions: int
     partitions: int
+    libraries: list[str]
     program: Path | None
     client: Path | None
     sordini_settings: list[tuple[str, str]]
@@ -152,6 +156,9 @@ def parse() -> Options:
     add("--idle-partitions", type=count, default=50_000, metavar="N", help="default: 50000")
     text = "how many count as many, in the part `partitions` (default: 3000)"
     add("--partitions", type=count, default=3000, metavar="N", help=text)
+    names = ",".join(CLIENTS)
+    text = f"of the part `partitions` ({names}); rdkafkas is {RDKAFKAS}"
+    add("--libraries", metavar="NAME,...", default=names, help=text)
     add("--program", type=path, help="the sordini binary (default: build the release)")
     add("--client", type=path, help="the sordini binary that sends the load (default: --program)")
     for flag, broker in (("--set", "Sordini"), ("--kafka-set", "Kafka")):
@@ -201,4 +208,5 @@ def parse() -> Options:
         if name in given and not parts & set(args.only):
             parser.error(f"{flag} affects only {', '.join(sorted(parts))}; add one or leave it out")
     args.loads = [LOADS[name] for name in chosen("--loads", args.loads, list(LOADS))]
+    args.libraries = [CLIENTS[name] for name in chosen("--libraries", args.libraries, [*CLIENTS])]
     return Options(**vars(args))

@@ -23,7 +23,7 @@ from .parts import (
     variants,
     warmup,
 )
-from .results import LIBRARIES, Measurement, nodes_title
+from .results import Measurement, nodes_title
 from .run import FREE_BYTES_MIN, Run
 from .sordini import Sordini
 from .workloads import FIXED_RUNS, LARGE, MEDIUM, MIB, PARTITIONS, SEGMENT_BYTES, SINGLE, SPREAD_FEW
@@ -66,7 +66,7 @@ def warm_up(options: Options, nodes: int, tls: bool) -> Step:
 
 
 def many_partitions(options: Options) -> Step:
-    count = len(LIBRARIES) * sum(
+    count = len(options.libraries) * sum(
         partitions.has_turn(options, size, is_jvm)
         for size in (SPREAD_FEW, options.partitions)
         for is_jvm in (False, True)[: options.brokers]

@@ -8,7 +8,7 @@ from .. import client
 from ..cluster import Cluster
 from ..options import Options
 from ..paced import driver
-from ..results import LIBRARIES, Sample, spread_title
+from ..results import Sample, spread_title
 from ..run import Run
 from ..steady import Length
 from ..workloads import SPREAD_FEW
@@ -32,14 +32,18 @@ def measure(run: Run, clusters: Sequence[Cluster]) -> None:
         key = (cluster, shape.partitions)
         if key not in topics:
             topics[key] = client.create_topic(run, cluster, shape.partitions)
-        sample = length.measure(
-            lambda time: driver.measure(run, cluster, topics[key], replace(shape, seconds=time))
-        )
+
+        def lasting(time: float) -> Sample:
+            return driver.measure(run, cluster, topics[key], replace(shape, seconds=time))
+
+        # Few logs are written as their records arrive, so nothing waits for a checkpoint.
+        is_few = shape.partitions == SPREAD_FEW
+        sample = lasting(patience) if is_few else length.measure(lasting)
         return Sample(sample.values | {"partitions": shape.partitions}, sample.raw)
 
     for partitions in (SPREAD_FEW, run.options.partitions):
         chosen = [one for one in clusters if has_turn(run.options, partitions, one.is_jvm)]
-        for library in LIBRARIES:
+        for library in run.options.libraries:
             shape = driver.Shape(library, partitions, 1, length.seconds, patience)
             case = spread_title(library, is_many=partitions != SPREAD_FEW)
             for cluster in run.order(chosen):
