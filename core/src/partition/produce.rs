@@ -21,6 +21,13 @@ use sordini_wire::batch::validate::{TimestampRule, TopicRules, against_topic};
 use sordini_wire::batch::{Batch, BatchError, Marker, Stamp};
 use sordini_wire::codec::Codec;
 
+/// Whether `batch` may be the one that is remembered with `timestamp`. A replica that copied it
+/// after a compaction knows only the largest timestamp of the records that were left.
+fn spans_timestamp(batch: &Batch, timestamp: i64) -> bool {
+    let (first, max) = (batch.header().base_timestamp(), batch.max_timestamp());
+    timestamp == max || first >= 0 && (first..max).contains(&timestamp)
+}
+
 fn fits(batch: &Batch, max: usize) -> Result<(), Refusal> {
     match batch.bytes().len() {
         size if size > max => Err(BatchError::TooLarge { size, max }.into()),
@@ -286,7 +293,7 @@ impl Partition {
     /// clusters may have issued its ID before they were mirrored.
     fn is_of_namesake(&self, batch: &Batch, timestamp: i64) -> bool {
         let is_other = match self.config.timestamp_type {
-            TimestampType::CreateTime => batch.max_timestamp() != timestamp,
+            TimestampType::CreateTime => !spans_timestamp(batch, timestamp),
             TimestampType::LogAppendTime => batch.max_timestamp() > timestamp,
         };
         // Validation corrects a header without a timestamp, and coordinators verify transactions.
@@ -389,5 +396,26 @@ impl Partition {
         }
         Need::Received { log: self.log, epoch: self.epoch(), end: self.end(), min_isr: false }
             .into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sordini_wire::batch::{BatchBuilder, Retained};
+
+    #[test]
+    fn a_retry_matches_what_compaction_left_of_its_batch() {
+        let mut builder = BatchBuilder::new(Codec::None).producer(0, 0, 0);
+        for timestamp in [10, 11, 12] {
+            builder.push(timestamp, Some(b"key"), Some(b"value"), &[]);
+        }
+        let batch = builder.build_batch();
+        let Ok(Retained::Some(left)) = batch.retain(1000, |record| record.offset == 1) else {
+            panic!("one record is left");
+        };
+        assert_eq!(left.max_timestamp(), 11);
+        let matches = [9, 10, 11, 12, 13].map(|timestamp| spans_timestamp(&batch, timestamp));
+        assert_eq!(matches, [false, true, true, true, false]);
     }
 }

@@ -382,7 +382,14 @@ impl Producers {
 
     /// Each producer with a digest of what its next batch is compared with.
     pub fn windows(&self) -> impl Iterator<Item = (i64, u32)> {
-        self.by_id.iter().map(|(id, p)| {
+        self.compacted_windows(Offset(0))
+    }
+
+    /// The same without the timestamps of batches below `point`, which compaction may have lowered.
+    pub fn compacted_windows(&self, point: Offset) -> impl Iterator<Item = (i64, u32)> {
+        self.by_id.iter().map(move |(id, p)| {
+            let mut p = p.clone();
+            p.batches.iter_mut().filter(|b| b.base < point).for_each(|b| b.timestamp = -1);
             let mut window = p.epoch.to_be_bytes().to_vec();
             p.save_window(&mut window);
             (*id, crc32fast::hash(&window))

@@ -102,7 +102,7 @@ fn state(
     let aborted = transactions.aborted.between(dirty, partition.end());
     let mut state = ReplicaState {
         node: node.id,
-        producers: partition.producers.windows().collect(),
+        producers: partition.producers.compacted_windows(dirty).collect(),
         open: transactions.open().filter_map(first).collect(),
         aborted: aborted.map(|a| (a.marker.0, (a.producer_id, a.first.max(dirty).0))).collect(),
         metadata: (partition.log == LogId::METADATA).then(|| node.shard.node().metadata().digest()),
