@@ -37,6 +37,9 @@ use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Mono, Now, Offset};
 use watch::Watch;
 
+/// A node whose journal sync takes so long stores nothing, µs.
+const HUNG_SYNC_US: u64 = 5_000_000;
+
 /// See the module.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Balancer {
@@ -113,8 +116,11 @@ impl View<'_> {
             return None;
         }
         let can_store = |node: NodeId| {
-            let seen = watch.of(node);
+            let (seen, report) = (watch.of(node), self.balancer.term.reports.of(node));
+            // A node that is also full or stopping has that condition instead of `Stalled`.
+            let is_hung = report.is_some_and(|report| report.node.sync_us >= HUNG_SYNC_US);
             seen.is_up
+                && !is_hung
                 && !matches!(seen.condition, Some(Condition::Stalled | Condition::Lagging))
                 && self.metadata.has_replica(partition, node)
         };
