@@ -271,13 +271,15 @@ impl World {
         Ok((!is_mixed).then(|| describe(UPGRADE, &exit)))
     }
 
-    /// Waits for convergence. A stall is a failure, unless `cluster check` asks for space.
+    /// Waits for convergence. A stall is a failure, unless a command asks for space. Each disk
+    /// grows at most once.
     pub fn converge_with_operator(&mut self, within: Nanos) -> Result<(), Failure> {
-        match self.converge(within) {
-            Err(stall) if stall.check == "converged" && self.add_requested_space()? => {
-                self.converge(within)
+        loop {
+            let converged = self.converge(within);
+            let is_stalled = converged.as_ref().is_err_and(|stall| stall.check == "converged");
+            if !(is_stalled && (self.add_requested_space()? || self.add_space_for_replicas()?)) {
+                return converged;
             }
-            converged => converged,
         }
     }
 

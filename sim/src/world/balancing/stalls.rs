@@ -69,6 +69,26 @@ impl World {
         })
     }
 
+    /// Doubles the small disks if `cluster balance explain` says that a missing replica fits on
+    /// none. Returns whether one has grown.
+    pub(in crate::world) fn add_space_for_replicas(&mut self) -> Result<bool, Failure> {
+        let is_small = |node: &&Node| {
+            let bytes = node.platter.capacity;
+            bytes < LARGE_DISK && self.scenario.disk_bytes_of(node.id) == Some(bytes)
+        };
+        let small: Vec<u32> = self.nodes.iter().filter(is_small).map(|node| node.id).collect();
+        if small.is_empty() || !self.scenario.cluster {
+            return Ok(false);
+        }
+        let blocked = self.explain()?.map(|plan| plan.blocked()).unwrap_or_default();
+        let mut repairs = blocked.iter().filter(|one| one.goal == Goal::Replication);
+        if !repairs.any(|one| one.obstacle == Obstacle::NoSpace) {
+            return Ok(false);
+        }
+        small.iter().for_each(|id| self.nodes[*id as usize].platter.capacity *= 2);
+        Ok(true)
+    }
+
     fn keep_lasting_faults(&mut self, patience: Nanos) {
         self.tell_as(Kind::Note, Actor::World, || "only the lasting faults of nodes stay".into());
         self.watch_advances(false);
