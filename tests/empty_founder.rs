@@ -1,7 +1,8 @@
-//! The node that founds a cluster has lost its disk, and starts while the others are down.
+//! The node that founds a cluster starts with an empty disk. It serves only if it has no peers.
 
 use crate::cluster::{client, free_ports, wait_until_whole};
 use crate::configured::Node;
+use crate::nodes::Layout;
 use crate::shell::{scratch, sordini};
 
 /// `membership` gives a node's keys and options from the peer addresses of all nodes.
@@ -63,4 +64,14 @@ fn it_founds_no_second_cluster_with_addresses_only() {
         (format!("controller.quorum.bootstrap.servers={}", peers.join(",")), String::new())
     };
     waits_for_its_cluster(membership, "waiting for the nodes of");
+}
+
+#[test]
+fn it_serves_at_its_first_start_if_it_is_the_only_node() {
+    let (dir, layout) = (scratch(), Layout::new(1));
+    let _node = layout.start(1, dir.path(), &[]);
+    let broker = layout.brokers();
+    client(&["topic", "create", "t", "--broker", &broker], "");
+    client(&["produce", "t", "--broker", &broker], "kept\n");
+    assert_eq!(client(&["consume", "t", "--broker", &broker], ""), "kept\n");
 }

@@ -5,6 +5,7 @@ use crate::admission::{diverged_metadata, enforce_level};
 use crate::context::TurnContext;
 use crate::metadata::Effect;
 use crate::partition::About;
+use crate::partition::replica::is_shared;
 use crate::peers::frame::Frame;
 use crate::replicas::events::{Assignment, Step};
 use sordini_log::{LogId, Offset};
@@ -88,7 +89,12 @@ impl Node {
     pub(super) fn found_cluster(&mut self, ctx: &mut TurnContext<'_>) {
         if let Some(members) = self.admission.founders(&self.replicas, &self.local, &mut self.peers)
         {
+            let is_alone = !is_shared(&members);
             self.learn_voters(ctx, members);
+            // Only shared logs get ticks, so a sole voter is elected here.
+            if is_alone {
+                self.step(ctx, Step { log: LogId::METADATA, cause: Cause::Tick { chance: 0 } });
+            }
         }
     }
 
