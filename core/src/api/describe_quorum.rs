@@ -34,6 +34,8 @@ use sordini_wire::table::UnknownTags;
 /// topics (u64) under this tag, and each live replica the [`Condition`] of its node (u8). The
 /// controller first has the nodes sync their journals, so an idle one shows a hung disk too.
 pub const HEALTH_TAG: u32 = 10_000;
+/// As the data of [`HEALTH_TAG`] in a request: only the number of topics matters, so no node syncs.
+pub const WITHOUT_PROBE: &[u8] = &[1];
 
 /// The first pause of a request that waits for the disk probe, ms.
 const PROBE_POLL_MS: u64 = 5;
@@ -66,8 +68,10 @@ pub fn handle(
     if !node.replicas.health.is_cut_off() {
         needs_controller(node)?;
     }
-    let wants_health = request.unknown_tags.as_slice().iter().any(|one| one.tag == HEALTH_TAG);
-    let is_probed = wants_health && node.replicas.is_controller();
+    let tag = request.unknown_tags.as_slice().iter().find(|one| one.tag == HEALTH_TAG);
+    let wants_health = tag.is_some();
+    let is_probed =
+        tag.is_some_and(|tag| tag.data != WITHOUT_PROBE) && node.replicas.is_controller();
     let hung = if is_probed { probe_disks(node, ctx)? } else { Vec::new() };
     let mut topics = Vec::new();
     for topic in super::distinct(request.topics, |topic| topic.topic_name.clone()) {

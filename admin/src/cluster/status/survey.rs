@@ -6,7 +6,7 @@ use bytes::Bytes;
 use sordini_client::host::{Instant, in_parallel, sleep};
 use sordini_client::{Address, Cluster, Connection, ErrorCode, RETRY_BACKOFF, Security};
 use sordini_client::{check_code, is_disconnected, is_retriable};
-use sordini_core::api::describe_quorum::HEALTH_TAG;
+use sordini_core::api::describe_quorum::{HEALTH_TAG, WITHOUT_PROBE};
 use sordini_core::base::Condition;
 use sordini_wire::message::describe_cluster::DescribeClusterRequest;
 use sordini_wire::message::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
@@ -221,23 +221,24 @@ fn operation() -> String {
     "describe the cluster".to_owned()
 }
 
-fn quorum_request() -> DescribeQuorumRequest {
+fn quorum_request(health: Bytes) -> DescribeQuorumRequest {
     let partitions = vec![DescribeQuorumPartition::default()];
     let topic_name = Str::from(METADATA_TOPIC);
     let topic = DescribeQuorumTopic { topic_name, partitions, ..DescribeQuorumTopic::default() };
     let mut request = DescribeQuorumRequest { topics: vec![topic], ..Default::default() };
-    request.unknown_tags.insert(HEALTH_TAG, Bytes::new());
+    request.unknown_tags.insert(HEALTH_TAG, health);
     request
 }
 
 /// The number of topics, hidden ones included, if the cluster tells it.
 pub fn topic_count(cluster: &mut Cluster) -> Result<Option<u64>> {
-    Ok(health(&cluster.call(&quorum_request())?.unknown_tags).map(u64::from_be_bytes))
+    let response = cluster.call(&quorum_request(Bytes::from_static(WITHOUT_PROBE)))?;
+    Ok(health(&response.unknown_tags).map(u64::from_be_bytes))
 }
 
 /// The metadata quorum, and the number of topics if the node tells it.
 fn describe_quorum(connection: &mut Connection) -> Result<(QuorumPartition, Option<u64>)> {
-    let response = connection.call(&quorum_request())?;
+    let response = connection.call(&quorum_request(Bytes::new()))?;
     check_code(response.error_code, response.error_message.as_deref(), operation)?;
     let topics = health(&response.unknown_tags).map(u64::from_be_bytes);
     let quorum = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
