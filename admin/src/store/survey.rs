@@ -5,7 +5,7 @@ use anyhow::{Error, Result};
 use sordini_client::admin::commands::{self, Command, CommandReply};
 use sordini_client::admin::describe_configs;
 use sordini_client::host::in_parallel;
-use sordini_client::{Address, Cluster, Connection, ErrorCode, Security, check_code, error_code};
+use sordini_client::{Address, Cluster, Connection, Security, check_code};
 use sordini_core::base::store_status::{FindingKind, StoreStatus};
 use sordini_wire::message::describe_cluster::DescribeClusterRequest;
 use sordini_wire::message::describe_configs::DescribeConfigsResourceResult;
@@ -72,20 +72,12 @@ pub fn take(cluster: &mut Cluster) -> Result<StoreSurvey> {
             let all = topic.partitions.into_iter();
             let all = all.map(|p| ((name.to_string(), p.partition_index), p.replica_nodes));
             survey.replicas.extend(all);
-            survey.configs.insert(name.to_string(), configs(cluster, &name)?);
+            // The findings matter even if these are hidden, or the request fails.
+            let configs = describe_configs(cluster, &name, None).unwrap_or_default();
+            survey.configs.insert(name.to_string(), configs);
         }
     }
     Ok(survey)
-}
-
-/// Empty if the topic is gone, or its configs are hidden. The findings matter all the same.
-fn configs(cluster: &mut Cluster, topic: &str) -> Result<Vec<DescribeConfigsResourceResult>> {
-    const ABSENT: [ErrorCode; 2] =
-        [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::TOPIC_AUTHORIZATION_FAILED];
-    match describe_configs(cluster, topic, None) {
-        Err(error) if error_code(&error).is_some_and(|c| ABSENT.contains(&c)) => Ok(Vec::new()),
-        configs => configs,
-    }
 }
 
 fn ask(node: i32, address: &Address, security: &Security) -> Result<Option<StoreStatus>> {
