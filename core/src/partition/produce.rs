@@ -293,7 +293,10 @@ impl Partition {
     /// clusters may have issued its ID before they were mirrored.
     fn is_of_namesake(&self, batch: &Batch, timestamp: i64) -> bool {
         let is_other = match self.config.timestamp_type {
-            TimestampType::CreateTime => !spans_timestamp(batch, timestamp),
+            TimestampType::CreateTime if self.config.cleanup_compact => {
+                !spans_timestamp(batch, timestamp)
+            }
+            TimestampType::CreateTime => batch.max_timestamp() != timestamp,
             TimestampType::LogAppendTime => batch.max_timestamp() > timestamp,
         };
         // Validation corrects a header without a timestamp, and coordinators verify transactions.
