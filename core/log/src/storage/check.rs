@@ -186,7 +186,13 @@ impl Check<'_> {
             }
             let saved = saved.get(&log.dir.log);
             // After a truncation or a loss, a recovery may place batches elsewhere than they are.
-            if bypassed.contains(&log.dir.log) && log.vague.is_none() && log.faulty.is_empty() {
+            let is_placed = log.vague.is_none() && log.faulty.is_empty();
+            if bypassed.contains(&log.dir.log) && !is_placed {
+                let what = "large batches since the last checkpoint were not verified; start and \
+                            stop the broker, and check again";
+                self.remark(&log.dir.name, what);
+            }
+            if bypassed.contains(&log.dir.log) && is_placed {
                 let segments = written(log, saved);
                 let stored =
                     Stored { faulty: &log.faulty, end: log.end.0, tail: log.writer.mend.as_ref() };

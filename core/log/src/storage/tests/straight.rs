@@ -259,3 +259,18 @@ fn a_check_reads_the_large_batches_that_follow_the_checkpoint() {
     let (_, problems) = super::checking::checked(&rig.disk);
     assert!(matches!(&problems[..], [problem] if problem.file == path), "{problems:?}");
 }
+
+#[test]
+fn a_check_says_that_it_skips_the_large_batches_of_a_truncated_log() {
+    let (mut rig, log) = ready();
+    for _ in 0..3 {
+        rig.append(log, 1, LARGE);
+        rig.run();
+    }
+    rig.storage.truncate(log, Offset(3));
+    rig.run();
+    rig.disk.lose_power();
+    let (_, problems) = super::checking::checked(&rig.disk);
+    let is_told = problems.iter().any(|problem| problem.what.contains("were not verified"));
+    assert!(is_told, "{problems:?}");
+}
