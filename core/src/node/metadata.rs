@@ -5,7 +5,6 @@ use crate::admission::{diverged_metadata, enforce_level};
 use crate::context::TurnContext;
 use crate::metadata::Effect;
 use crate::partition::About;
-use crate::partition::replica::is_shared;
 use crate::peers::frame::Frame;
 use crate::replicas::events::{Assignment, Step};
 use sordini_log::{LogId, Offset};
@@ -89,12 +88,11 @@ impl Node {
     pub(super) fn found_cluster(&mut self, ctx: &mut TurnContext<'_>) {
         if let Some(members) = self.admission.founders(&self.replicas, &self.local, &mut self.peers)
         {
-            let is_alone = !is_shared(&members);
-            self.learn_voters(ctx, members);
-            // Only shared logs get ticks, so a sole voter is elected here.
-            if is_alone {
-                self.step(ctx, Step { log: LogId::METADATA, cause: Cause::Tick { chance: 0 } });
+            // Messages to its peers would wake the log, but a sole voter sends none.
+            if members.members().len() == 1 {
+                self.replicas.active.wake(LogId::METADATA);
             }
+            self.learn_voters(ctx, members);
         }
     }
 

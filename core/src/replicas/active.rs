@@ -60,7 +60,7 @@ impl ActiveLogs {
     }
 
     /// Something has happened to a log, or will.
-    pub(super) fn wake(&mut self, log: LogId) {
+    pub(crate) fn wake(&mut self, log: LogId) {
         self.idle_or(log, 0);
     }
 
