@@ -3,9 +3,10 @@
 use crate::certificates::{AUTHORIZER, make_certificates};
 use crate::configured::{Node, command, connect};
 use crate::http;
+use crate::nodes::{Layout, start_all};
 use crate::ports::reserve;
 use crate::process::until;
-use crate::shell::{scratch, text};
+use crate::shell::{scratch, sordini, text};
 use serde_json::{Value, json};
 use sordini_wire::message::alter_partition_reassignments::*;
 use std::collections::BTreeMap;
@@ -248,4 +249,18 @@ fn a_check_that_cannot_connect_still_prints_json() {
     assert_eq!(out.status.code(), Some(1));
     assert_eq!(found["ok"], false);
     assert_eq!(found["problems"][0]["kind"], "check_failed");
+}
+
+#[test]
+fn no_node_can_stop_just_after_another_has_frozen() {
+    let (dir, layout) = (scratch(), Layout::new(3));
+    let nodes = start_all(1..=3, |id| layout.start(id, dir.path(), &[]));
+    let broker = layout.listen(2);
+    let can_stop = || sordini(["cluster", "check", "--can-stop", "1", "--broker", &broker], "");
+    until("a healthy cluster", || can_stop().status.success());
+    // The controller still has the result of that check's disk probe.
+    nodes[2].signal("-STOP");
+    let out = can_stop();
+    nodes[2].signal("-CONT");
+    assert_eq!(out.status.code(), Some(1), "{}", text(&out.stdout));
 }

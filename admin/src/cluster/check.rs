@@ -104,7 +104,7 @@ fn wait(args: &CheckArgs) -> Result<Issues> {
 }
 
 fn check(args: &CheckArgs) -> Result<Issues> {
-    let (mut survey, is_current) = match args.can_stop {
+    let (mut survey, mut is_current) = match args.can_stop {
         Some(_) => survey::take_current(&args.broker, Configs::Read)?,
         None => (survey::take(&args.broker, Configs::Read)?, false),
     };
@@ -116,7 +116,13 @@ fn check(args: &CheckArgs) -> Result<Issues> {
         let mut issues = Issues { problems, warnings: Vec::from_iter(doubt) };
         if issues.problems.is_empty() {
             // The leaderships go to the other nodes, so clients must be able to use those.
-            add_unchecked(&mut issues, &survey.unreachable_except(&stopped));
+            let failures = survey.unreachable_except(&stopped);
+            add_unchecked(&mut issues, &failures);
+            if !failures.is_empty() && issues.problems.is_empty() {
+                // Such a node may have frozen since the survey.
+                (survey, is_current) = survey::take_current(&args.broker, Configs::Read)?;
+                issues.problems = rules::stop(&survey, &stopped, args.allow_unavoidable);
+            }
         }
         let Issues { mut problems, mut warnings } = issues;
         if !is_current && problems.is_empty() {
