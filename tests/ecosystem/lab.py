@@ -3,6 +3,7 @@
 Each check is one command and needs Java 17, Maven and kcat. The broker is `target/release/sordini`, which is built
 first, or what the environment variable SORDINI names. Everything lies below `target/ecosystem`, jars are fetched once.
 With SORDINI_NODES=3 the broker is a cluster whose nodes are killed in turn; see nodes.py.
+A secured cluster needs OpenSSL 3, debezium.py PostgreSQL, and prometheus.py Prometheus.
 """
 
 from __future__ import annotations
