@@ -6,7 +6,12 @@ python3 - <<'PY'
 import gzip, json, pathlib, re
 root = pathlib.Path("corpus")
 # The order of the messages is that of MESSAGES in src/message/descriptor.rs.
-names = re.findall(r"Descriptor::of::<(?:\w+::)?(\w+)>\(\)", open("../src/message/descriptor.rs").read())
+apis = re.findall(r"\w+: \w+\s+(\w+Request)\s+(\w+Response);", open("../src/message/mod.rs").read())
+listed = open("../src/message/descriptor.rs").read()
+before, after = (re.findall(r"Descriptor::of::<(?:\w+::)?(\w+)>\(\)", part)
+                 for part in listed.split("$(Descriptor::of::"))
+names = before + [name for pair in apis for name in pair] + after
+assert "ProduceRequest" in names, "the list of APIs was not recognized"
 for target in ("decode_request", "decode_batch", "frame"):
     (root / target).mkdir(parents=True, exist_ok=True)
 for i, line in enumerate(gzip.open("../tests/data/golden.jsonl.gz", "rt")):
