@@ -40,10 +40,15 @@ load() {
         IFS='|' read -r result commit its_seed seconds note < "$results/$part.result"
 }
 
-# What makes a result differ from that of a default run: the set variables among `settings`.
+# What makes a result differ from that of a default run: the set variables among `settings`. One
+# that names a file also has the start of its SHA-256.
 changed_settings() {
-    local name words=()
-    for name in "${settings[@]}"; do [[ -z ${!name:-} ]] || words+=("$name=${!name}"); done
+    local name value words=()
+    for name in "${settings[@]}"; do
+        value=${!name:-}
+        [[ ! -f $value ]] || value+="@$(sha256sum < "$value" | cut -c1-8)"
+        [[ -z $value ]] || words+=("$name=$value")
+    done
     echo "${words[*]}"
 }
 
@@ -64,9 +69,9 @@ run_part() {
     seconds=$((SECONDS - began))
     if [[ -e $file.failures ]]; then
         sed 's/^/failed: /' "$file.failures" | tee -a "$file.log"
-        result=FAILED note="first in: $(head -n 1 "$file.failures" | cut -c1-70)"
+        result=FAILED note="first in: $(head -n 1 "$file.failures" | cut -c1-70)${note:+; $note}"
     elif ((status != 0)); then
-        result=FAILED note="exit code $status"
+        result=FAILED note="exit code $status${note:+; $note}"
     elif [[ -e $file.reason ]]; then
         result="not run" note=$(head -n 1 "$file.reason")
     elif [[ $commit != "$(revision)" ]]; then

@@ -54,9 +54,7 @@ jobs:
         with:
           name: part-${{ matrix.part }}
           overwrite: true
-          path: |
-            target/nightly/
-            target/*.md
+          path: target/nightly
 
   report:
     needs: part
@@ -65,5 +63,5 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: actions/download-artifact@v5
-        with: {pattern: part-*, merge-multiple: true, path: target}
+        with: {pattern: part-*, merge-multiple: true, path: target/nightly}
       - run: .ci/nightly --report | tee -a "$GITHUB_STEP_SUMMARY"

@@ -1,5 +1,6 @@
 """How .ci/nightly records, resumes and reports, with trivial parts in a scratch repository."""
 
+import hashlib
 import os
 import subprocess
 import tempfile
@@ -75,6 +76,18 @@ class Nightly(unittest.TestCase):
             self.assertEqual(self.nightly(0, "--resume good"), [])
         self.nightly(3, "edits")
         self.assertEqual(self.rows["edits"][0], "unfinished")
+
+    def test_a_pass_counts_only_for_the_content_of_the_file_that_a_setting_names(self) -> None:
+        program = self.root / "target/program"
+        program.parent.mkdir()
+        for content in (b"one", b"another"):
+            program.write_bytes(content)
+            self.assertEqual(self.nightly(0, "--resume good", LENGTH=str(program)), ["good"])
+            self.assertEqual(self.nightly(0, "--resume good", LENGTH=str(program)), [])
+            setting = f"LENGTH={program}@{hashlib.sha256(content).hexdigest()[:8]}"
+            self.assertEqual(self.rows["good"][4], setting)
+        self.nightly(1, "bad", LENGTH="1s")
+        self.assertEqual(self.rows["bad"][4], "exit code 1; LENGTH=1s")
 
     def test_an_interrupted_part_loses_its_earlier_pass(self) -> None:
         for signal, status in (("TERM", 130), ("KILL", -9)):

@@ -1,5 +1,6 @@
 //! A secured cluster under load goes from the previous release to this build, back, and forth
 //! again. `SORDINI_PREVIOUS` names the binary of that release; `.ci/nightly upgrade` builds it.
+//! With `SORDINI_PROGRAM`, the nodes run that binary instead of this build.
 
 use crate::cluster::PROGRAM;
 use crate::process::{DEADLINE, until};
@@ -7,7 +8,7 @@ use crate::secured_cluster::SecuredCluster;
 use sordini_client::producer::Transaction;
 use sordini_client::{Cluster, Producer, ProducerConfig, Record, Result, Str, group_offsets};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -129,6 +130,7 @@ fn pass_job(cluster: &SecuredCluster, id: usize, job: &str) {
 #[ignore = "needs a build of the previous release: run .ci/nightly upgrade"]
 fn nothing_acknowledged_is_lost_in_an_upgrade_and_a_rollback() {
     let previous = PathBuf::from(std::env::var_os("SORDINI_PREVIOUS").expect("SORDINI_PREVIOUS"));
+    let current = PathBuf::from(std::env::var_os("SORDINI_PROGRAM").unwrap_or(PROGRAM.into()));
     let settings = ["offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3"];
     let settings = settings.map(|setting| format!("--set={setting}"));
     let mut cluster = SecuredCluster::found_with(previous.clone(), |_, _| settings.to_vec());
@@ -148,8 +150,8 @@ fn nothing_acknowledged_is_lost_in_an_upgrade_and_a_rollback() {
     };
 
     all_advance();
-    for (round, program) in [Path::new(PROGRAM), &previous, Path::new(PROGRAM)].iter().enumerate() {
-        cluster.program = program.into();
+    for (round, program) in [&current, &previous, &current].into_iter().enumerate() {
+        cluster.program.clone_from(program);
         for id in 1..=3 {
             cluster.ok(id, &format!("cluster check --can-stop {id} --wait 60"), "");
             // In each round one node is killed, so that the other build recovers its journal.
@@ -190,7 +192,7 @@ fn nothing_acknowledged_is_lost_in_an_upgrade_and_a_rollback() {
     for id in 1..=3 {
         cluster.stop(id);
         let data = cluster.dir().join(id.to_string());
-        let checked = Command::new(PROGRAM).arg("check").arg(data).output().expect("it runs");
+        let checked = Command::new(&current).arg("check").arg(data).output().expect("it runs");
         assert!(checked.status.success(), "node {id}: {checked:?}");
     }
     println!("{produced} records, {} of {} transactions", committed.len(), outcomes.len());
