@@ -373,9 +373,9 @@ impl Node {
     fn expire_requests(&mut self, ctx: &mut TurnContext<'_>) {
         while let Some(id) = self.waits.next_due(ctx.now.mono) {
             let (call, served) = match self.waits.take(id).expect("it is due") {
-                Wait::Answer { call, mut answer, .. } => {
+                Wait::Answer { call, mut answer, needs, .. } => {
                     self.replicas.store.marks().mark(Mark::AnswerExpired);
-                    answer.time_out();
+                    self.replicas.partitions.time_out(&self.waits, &mut answer, &needs);
                     (call, Served::now(answer))
                 }
                 Wait::Fetch(fetch) => {

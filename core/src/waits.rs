@@ -61,8 +61,12 @@ pub enum Wait {
         call: Call,
         /// The answer, as it will leave if all goes well.
         answer: Response,
+        /// The needs that were not met when it began to wait.
+        needs: Needs,
         /// How many positions have not been reached.
         missing: usize,
+        /// The logs whose leadership has ended first, if its partitions have separate outcomes.
+        deposed: BTreeSet<LogId>,
     },
     /// A fetch, for reads of the disk or for more data.
     Fetch(Box<Fetch>),
@@ -173,11 +177,12 @@ impl Waits {
     /// Keeps an answer until all of `needs`, none of which is true yet, have come true.
     pub fn keep_answer(&mut self, call: Call, answer: Response, needs: Needs, due: Option<Mono>) {
         let missing = needs.iter().count();
-        for need in needs {
+        for need in needs.iter() {
             self.need(need, call.id);
         }
         self.answers += 1;
-        self.keep(call.id, due, Wait::Answer { call, answer, missing });
+        let deposed = BTreeSet::new();
+        self.keep(call.id, due, Wait::Answer { call, answer, needs, missing, deposed });
     }
 
     /// Keeps a request that is to be served again once `need` is true.
@@ -319,12 +324,17 @@ impl Waits {
     /// Takes a request out, with everything that would wake it. Needs that were not met stay noted
     /// until their position comes, and then find nobody.
     pub fn take(&mut self, id: RequestId) -> Option<Wait> {
-        let (due, wait) = self.waits.remove(&id)?;
+        let (due, mut wait) = self.waits.remove(&id)?;
         if let Some(due) = due {
             self.due.remove(&(due, id));
         }
-        match &wait {
-            Wait::Answer { .. } => self.answers -= 1,
+        match &mut wait {
+            Wait::Answer { answer, deposed, .. } => {
+                self.answers -= 1;
+                if !deposed.is_empty() {
+                    answer.depose_logs(deposed);
+                }
+            }
             Wait::Fetch(fetch) => {
                 for log in fetch.watches() {
                     if let Some(OfLog { watching, .. }) = self.logs.get_mut(&log) {
@@ -454,7 +464,7 @@ impl Waits {
         is_held
     }
 
-    /// One need of an answer is true.
+    /// One need of an answer is true, or is waited for no longer.
     fn met(&mut self, id: RequestId) {
         if self.goes_on(id) {
             return;
@@ -482,17 +492,22 @@ impl Waits {
         }
     }
 
-    /// This node no longer leads a log. Takes out the responses that needed something of it.
+    /// This node no longer leads a log. Takes out the responses that needed something of it, except
+    /// those that go on waiting for their other partitions.
     pub fn deposed(&mut self, log: LogId) {
         self.moved_logs.add(log);
         self.has_deposed = true;
         let of_log = self.logs.remove(&log).unwrap_or_default();
         self.moved.extend(&of_log.watching);
         for id in of_log.into_answers() {
-            if !self.goes_on(id)
-                && let Some(Wait::Answer { .. }) = self.get_mut(id)
-                && let Some(Wait::Answer { call, answer, .. }) = self.take(id)
-            {
+            if self.goes_on(id) {
+                continue;
+            }
+            let Some(Wait::Answer { answer, deposed, .. }) = self.get_mut(id) else { continue };
+            if answer.is_by_log() {
+                deposed.insert(log);
+                self.met(id);
+            } else if let Some(Wait::Answer { call, answer, .. }) = self.take(id) {
                 self.respond_deposed(call, answer);
             }
         }

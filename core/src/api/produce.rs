@@ -12,8 +12,9 @@
 //! wait behind it. Where workers have too much to do or the disk hangs, the answer is
 //! REQUEST_TIMED_OUT after the request's own time; the batches may become durable later.
 //!
-//! As in Kafka, a partition with another leader does not end the wait of the others: failing them
-//! would lose records of producers that do not retry, and reorder those without idempotence.
+//! As in Kafka, a partition that has or gets another leader does not end the wait of the others,
+//! nor does its timeout fail them: that would lose records of producers that do not retry, and
+//! reorder or duplicate those without idempotence.
 //!
 //! A transactional batch waits until its partition is part of the transaction for good.
 //!
@@ -143,6 +144,7 @@ pub fn handle(
     let mut produce = Produce {
         answers: PartitionAnswers::new(call, places.len()),
         places: Vec::with_capacity(places.len()),
+        logs: if places.len() > 1 { vec![None; places.len()] } else { Vec::new() },
         leaders: Vec::new(),
         silent: acks == 0,
         wants_copies: false,
@@ -178,8 +180,8 @@ pub fn handle(
         {
             answer.current_leader = leader(node, ctx, &place, &mut produce).unwrap_or_default();
         }
-        if let Some((answer, needs)) = answer {
-            produce.answers.fill(slot, answer, needs);
+        if let Some(result) = answer {
+            produce.put(slot, result);
         }
         // The name would keep the whole request in memory until it is committed.
         produce.places.push((place.name.detached(), place.id, place.index));

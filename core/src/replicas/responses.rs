@@ -5,8 +5,9 @@ use super::partitions::Partitions;
 use crate::base::{Call, Need, Needs};
 use crate::partition::queue::Asker;
 use crate::partition_answers::PartDone;
-use crate::response::Reply;
+use crate::response::{Reply, Response};
 use crate::waits::{Served, Wait, Waits};
+use sordini_btree::BTreeSet;
 use sordini_log::LogId;
 use sordini_mutant::mutant;
 
@@ -14,8 +15,17 @@ impl Partitions {
     /// Takes the result of a handler: the one place where a response is sent or begins to wait.
     pub fn complete_request(&self, waits: &mut Waits, call: Call, served: Served) {
         match served {
-            Served::Answer { answer, needs, .. } if mutant!(R01, self.is_void(&needs), false) => {
-                waits.respond_deposed(call, answer);
+            Served::Answer { mut answer, needs, due }
+                if mutant!(R01, self.is_void(&needs), false) =>
+            {
+                if !answer.is_by_log() {
+                    return waits.respond_deposed(call, answer);
+                }
+                let ended = needs.iter().filter(|need| self.has_ended(*need));
+                let ended: BTreeSet<LogId> = ended.map(Need::log).collect();
+                answer.depose_logs(&ended);
+                let needs = needs.iter().filter(|need| !ended.contains(&need.log())).collect();
+                self.complete_request(waits, call, Served::Answer { answer, needs, due });
             }
             Served::Answer { answer, needs, due } => {
                 let needs = needs.into_iter().map(|need| self.durable_need(need));
@@ -29,6 +39,16 @@ impl Partitions {
             Served::Close(why) => waits.respond(call.id, Reply::Close(why)),
             Served::Later => {}
             Served::Waits(wait) => waits.keep(call.id, wait.due(), wait),
+        }
+    }
+
+    /// Takes back what a response that has timed out cannot promise.
+    pub(crate) fn time_out(&self, waits: &Waits, response: &mut Response, needs: &Needs) {
+        if response.is_by_log() {
+            let late = needs.iter().filter(|n| self.has_ended(*n) || !self.is_met(waits, *n));
+            response.time_out_logs(&late.map(Need::log).collect());
+        } else {
+            response.time_out();
         }
     }
 
@@ -62,10 +82,11 @@ impl Partitions {
     /// Whether any of the needs belongs to a leadership that has ended, and so can never be met.
     pub fn is_void(&self, needs: &Needs) -> bool {
         // A single node loses a log only by a committed deletion, which meets all its needs.
-        let has_ended = |need: Need| {
-            need.epoch().is_some_and(|epoch| !Scope::Leadership(need.log(), epoch).is_live(self))
-        };
-        self.is_clustered() && needs.iter().any(has_ended)
+        self.is_clustered() && needs.iter().any(|need| self.has_ended(need))
+    }
+
+    fn has_ended(&self, need: Need) -> bool {
+        need.epoch().is_some_and(|epoch| !Scope::Leadership(need.log(), epoch).is_live(self))
     }
 
     /// What a response needs that shows the log start offset; none if that is durable.

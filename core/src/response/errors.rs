@@ -13,7 +13,7 @@ impl Response {
     /// Counts its error codes. The two most frequent responses avoid the walk over all fields.
     pub fn count_errors(&self, call: Call, errors: &mut Errors) {
         match self {
-            Response::Produce(response) => {
+            Response::Produce(response, _) => {
                 let partitions = response.responses.iter().flat_map(|t| &t.partition_responses);
                 partitions.for_each(|p| errors.add(call.key, p.error_code));
             }

@@ -13,9 +13,11 @@ use crate::counts::Errors;
 use crate::fetch::ReadError;
 use crate::seam::{Body, Part};
 use smallvec::SmallVec;
+use sordini_log::LogId;
 use sordini_wire::api::ApiKey;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::fetch::FetchResponse;
+use sordini_wire::message::produce::ProduceResponse;
 use sordini_wire::message::{self, Message};
 use sordini_wire::primitive::{self, EncodeError, Writer};
 
@@ -29,19 +31,21 @@ macro_rules! stored {
 }
 
 macro_rules! responses {
-    // Fetch, the second API of the list, has a variant of another shape.
+    // The first two APIs of the list have variants of other shapes.
     (
-        Produce: $module:ident $Request:ident $Response:ident;
+        Produce: produce ProduceRequest ProduceResponse;
         Fetch: fetch FetchRequest FetchResponse;
         $($rest:tt)*
     ) => {
-        responses! { Produce: $module $Request $Response; $($rest)* }
+        responses! { $($rest)* }
     };
     ($($Api:ident: $module:ident $Request:ident $Response:ident;)*) => {
         /// The response to a request.
         #[derive(Clone, Debug)]
         pub enum Response {
             $($Api(stored!($Api, message::$module::$Response)),)*
+            /// With several partitions, the list has the log that each one's result depends on.
+            Produce(ProduceResponse, Vec<Option<LogId>>),
             /// Record batches that lie in files are named by their place in the list.
             Fetch(FetchResponse, Vec<Part>),
             /// Of any of Sordini's own commands. The request's API selects its encoding.
@@ -62,6 +66,7 @@ macro_rules! responses {
                     $(Response::$Api(response) => {
                         encode::<message::$module::$Response>(call, response, &[])
                     })*
+                    Response::Produce(response, _) => encode(call, response, &[]),
                     Response::Fetch(response, files) => encode(call, response, files),
                     Response::Command(result) => encode_command(call, result),
                 }
@@ -72,6 +77,7 @@ macro_rules! responses {
                     $(Response::$Api(response) => {
                         errors::visit::<message::$module::$Response>(call, response, errors)
                     })*
+                    Response::Produce(response, _) => errors::visit(call, response, errors),
                     Response::Fetch(response, _) => errors::visit(call, response, errors),
                     Response::Command(result) => {
                         if let Err(error) = &**result {
@@ -85,6 +91,12 @@ macro_rules! responses {
 }
 
 sordini_wire::with_api_messages!(responses);
+
+impl From<ProduceResponse> for Response {
+    fn from(response: ProduceResponse) -> Response {
+        Response::Produce(response, Vec::new())
+    }
+}
 
 impl Response {
     /// Sends the response, or closes the connection if the wire format cannot hold it.

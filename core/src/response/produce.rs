@@ -6,7 +6,7 @@ use crate::partition::produce::Refusal;
 use crate::partition_answers::{PartDone, PartitionAnswers};
 use crate::validation::Unfit;
 use crate::waits::Served;
-use sordini_log::Mono;
+use sordini_log::{LogId, Mono};
 use sordini_wire::batch::BatchError;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::produce::{
@@ -33,6 +33,8 @@ pub struct Produce {
     pub(crate) answers: PartitionAnswers<PartitionProduceResponse>,
     /// Name or id of the topic, and the partition, of each part.
     pub(crate) places: Vec<(Str, Uuid, i32)>,
+    /// The log that each part's result depends on. Empty if there is only one part.
+    pub(crate) logs: Vec<Option<LogId>>,
     /// Who leads partitions that this node does not lead.
     pub(crate) leaders: Vec<NodeEndpoint>,
     /// Whether the client wants no response (acks=0).
@@ -51,19 +53,24 @@ impl Produce {
 
     /// A batch that waited is appended or refused. Says whether it was the last.
     pub fn fill(&mut self, slot: usize, done: PartDone) -> bool {
-        let (answer, needs) =
-            batch_result(done, self.call().version).expect("it says what became of it");
-        self.answers.fill(slot, answer, needs);
+        let result = batch_result(done, self.call().version).expect("it says what became of it");
+        self.put(slot, result);
         self.answers.is_complete()
     }
 
-    /// The request has timed out. Batches that wait for workers may still be appended.
+    /// Sets the result of a part.
+    pub(crate) fn put(&mut self, slot: usize, (answer, needs): PartitionResult) {
+        if let Some(log) = self.logs.get_mut(slot) {
+            *log = needs.iter().find(|need| need.epoch().is_some()).map(Need::log);
+        }
+        self.answers.fill(slot, answer, needs);
+    }
+
+    /// The request has timed out. Batches that wait for workers may still be appended. The response
+    /// is overdue, so it does not wait for the others.
     pub fn time_out(mut self) -> Served {
         self.answers.fill_rest(&failed(ErrorCode::REQUEST_TIMED_OUT).0);
-        let (answers, _) = self.answers.finish();
-        let mut answer = Response::from(shape(self.places, answers, self.leaders));
-        answer.time_out();
-        Served::now(answer)
+        self.finish()
     }
 
     /// The response, once every partition has its result.
@@ -80,7 +87,7 @@ impl Produce {
             needs.add(needs.clone().into_iter().filter_map(copied).collect::<Needs>());
         }
         if !self.silent {
-            let answer = shape(self.places, answers, self.leaders).into();
+            let answer = Response::Produce(shape(self.places, answers, self.leaders), self.logs);
             return Served::Answer { answer, needs, due: self.due };
         }
         let bad = self.places.iter().zip(&answers).find(|(_, answer)| answer.error_code != 0);

@@ -1,9 +1,12 @@
 //! Rewrites a waiting response whose request has timed out or lost its leader.
 //!
 //! The change may still be committed, so successful items get an error that leaves the outcome
-//! open.
+//! open. The partitions of a Produce have separate outcomes, since a producer without idempotence
+//! would duplicate the records that are committed.
 
 use super::Response;
+use sordini_btree::BTreeSet;
+use sordini_log::LogId;
 use sordini_wire::error::ErrorCode;
 
 impl Response {
@@ -19,9 +22,39 @@ impl Response {
         self.take_back(Unknown::Deposed)
     }
 
+    /// Whether its partitions have separate outcomes.
+    pub(crate) fn is_by_log(&self) -> bool {
+        matches!(self, Response::Produce(_, logs) if !logs.is_empty())
+    }
+
+    /// Like [`Self::time_out`], where only these logs are late.
+    pub(crate) fn time_out_logs(&mut self, logs: &BTreeSet<LogId>) {
+        self.take_back_logs(logs, Unknown::TimedOut);
+    }
+
+    /// Like [`Self::depose`], where only these logs have lost their leader.
+    pub(crate) fn depose_logs(&mut self, logs: &BTreeSet<LogId>) {
+        self.take_back_logs(logs, Unknown::Deposed);
+    }
+
+    fn take_back_logs(&mut self, unknown: &BTreeSet<LogId>, why: Unknown) {
+        if let Response::Produce(response, logs) = self {
+            // All results depend on any other log, such as a transaction coordinator's.
+            let own: BTreeSet<LogId> = logs.iter().flatten().copied().collect();
+            if unknown.iter().all(|log| own.contains(log)) {
+                let all = response.responses.iter_mut().flat_map(|t| &mut t.partition_responses);
+                let some =
+                    all.zip(&*logs).filter(|(_, log)| log.is_some_and(|l| unknown.contains(&l)));
+                let codes = some.map(|(partition, _)| &mut partition.error_code);
+                return late(codes, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, why);
+            }
+        }
+        self.take_back(why);
+    }
+
     fn take_back(&mut self, why: Unknown) -> bool {
         match self {
-            Response::Produce(response) => {
+            Response::Produce(response, _) => {
                 let partitions =
                     response.responses.iter_mut().flat_map(|t| &mut t.partition_responses);
                 late(

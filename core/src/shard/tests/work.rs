@@ -136,6 +136,19 @@ fn a_request_for_two_partitions_is_answered_when_both_batches_are_there() {
 }
 
 #[test]
+fn a_batch_that_times_out_at_a_worker_does_not_fail_a_committed_one() {
+    let mut rig = slow();
+    let mut request = produce("orders", batch(Codec::None, 0, b"value"));
+    request.topic_data.extend(produce("others", batch(Codec::None, 0, b"value")).topic_data);
+    rig.send_over(CONN, &request);
+    rig.work(1);
+    rig.wait(1000);
+    let answer: ProduceResponse = rig.answer(CONN, PRODUCE).expect("it has timed out");
+    let codes = answer.responses.iter().map(|topic| topic.partition_responses[0].error_code);
+    assert_eq!(Vec::from_iter(codes), [REQUEST_TIMED_OUT, 0]);
+}
+
+#[test]
 fn a_batch_that_comes_again_while_a_worker_has_it_is_a_duplicate() {
     let mut rig = slow();
     rig.send_batch(CONN, "orders", 0);
