@@ -369,6 +369,7 @@ impl Shard {
                 groups,
                 origin: entry::origin(&frame),
                 listener: ListenerId(listener),
+                is_forwarded: true,
                 ..RequestContext::default()
             };
             let mut ctx = TurnContext { request: request_context, ..context(now, out) };

@@ -1,7 +1,8 @@
 //! The disk probe: before the controller reports nodes as healthy, each syncs its journal.
 //!
 //! An idle node writes nothing, so it would not notice that its disk hangs. A probe runs only while
-//! a request waits for it, and each retry of that request repeats the messages.
+//! a request waits for it, and each retry of that request repeats the messages. Requests share a
+//! round, and one that arrives during a round waits for the next.
 
 use crate::base::Condition;
 use crate::context::{Context, Local, Stage};
@@ -17,13 +18,19 @@ use sordini_raft::NodeId;
 
 /// How long a round waits for a sync. A cluster's node reports a stall by itself after 5 s.
 const ROUND_MS: u64 = 6000;
-/// How long the result of a round is reused. This also limits the rate of the writes.
+/// The least time between the starts of two rounds, which limits the rate of the writes.
+const INTERVAL_MS: u64 = 100;
+/// A round that no request has polled for so long proves nothing: its messages were not repeated.
+const ABANDONED_MS: u64 = 2000;
+/// How long a result serves forwarded requests, whose retries look like new requests.
 const REUSE_MS: u64 = 500;
 
-/// The controller's round, and this node's sync for one.
+/// The controller's rounds, and this node's sync for one.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DiskProbe {
     round: Option<Round>,
+    /// The last round that has ended.
+    ended: Option<Round>,
     /// The last round for which this node has written, and the commit batch.
     write: Option<(u64, GroupSeq)>,
 }
@@ -31,9 +38,29 @@ pub(crate) struct DiskProbe {
 #[derive(Clone, Debug)]
 struct Round {
     number: u64,
-    deadline: Mono,
-    expires: Mono,
+    began: Mono,
+    polled: Mono,
     synced: BTreeSet<NodeId>,
+}
+
+impl Round {
+    /// The nodes that call themselves healthy but have not synced.
+    fn missing(&self, replicas: &Replicas, cx: &Context<'_, '_>) -> Vec<NodeId> {
+        let me = cx.local.me();
+        let is_missing = |node: &NodeId| {
+            // An earlier release skips the message, so its heartbeats have to do.
+            let levels = cx.peers.levels_of(*node);
+            (*node == me || levels.is_some_and(|it| it.max >= FeatureLevel::STOP_LEASE))
+                && !self.synced.contains(node)
+                && reported_condition(replicas, cx.local, cx.peers, *node)
+                    == Some(Condition::Healthy)
+        };
+        cx.peers.nodes().chain([me]).filter(is_missing).collect()
+    }
+
+    fn has_timed_out(&self) -> bool {
+        self.began.after_ms(ROUND_MS) <= self.polled
+    }
 }
 
 /// Whether the write of [`Replicas::probe_disk`] has proved the disk.
@@ -42,42 +69,56 @@ pub(super) fn is_synced(replicas: &Replicas, probe: GroupSeq) -> bool {
 }
 
 impl DiskProbe {
-    /// Begins or continues a round. Once it is over, returns the nodes that call themselves healthy
-    /// but have not synced.
+    /// Returns the nodes that call themselves healthy but have not synced for the current request,
+    /// or none if it must wait.
     pub fn poll(
         &mut self,
         replicas: &mut Replicas,
         cx: &mut Context<'_, '_>,
     ) -> Option<Vec<NodeId>> {
-        let (now, me) = (cx.now(), cx.local.me());
-        let mut round = self.round.take().filter(|it| now < it.expires).unwrap_or_else(|| Round {
+        self.result(replicas, cx).or_else(|| {
+            self.advance(replicas, cx);
+            self.result(replicas, cx)
+        })
+    }
+
+    /// The result of the last round, if that is recent enough for the current request.
+    fn result(&self, replicas: &Replicas, cx: &Context<'_, '_>) -> Option<Vec<NodeId>> {
+        let (now, request) = (cx.now(), &cx.turn.request);
+        let round = self.ended.as_ref().filter(|round| match request.is_forwarded {
+            true => now < round.polled.after_ms(REUSE_MS),
+            false => request.held_since.unwrap_or(now) <= round.began,
+        })?;
+        // A node that has become healthy since was not asked.
+        Some(round.missing(replicas, cx)).filter(|all| all.is_empty() || round.has_timed_out())
+    }
+
+    /// Begins or continues a round.
+    fn advance(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
+        let now = cx.now();
+        if self.ended.as_ref().is_some_and(|round| now < round.began.after_ms(INTERVAL_MS)) {
+            return;
+        }
+        let running = self.round.take().filter(|round| now < round.polled.after_ms(ABANDONED_MS));
+        let mut round = running.unwrap_or_else(|| Round {
             // A response to an earlier process or controller must not match.
             number: cx.rng.next_u64(),
-            deadline: now.after_ms(ROUND_MS),
-            expires: now.after_ms(ROUND_MS + 2 * REUSE_MS),
+            began: now,
+            polled: now,
             synced: BTreeSet::new(),
         });
+        round.polled = now;
         if self.sync(replicas, cx, round.number) {
-            round.synced.insert(me);
+            round.synced.insert(cx.local.me());
         }
-        let is_missing = |node: &NodeId| {
-            // An earlier release skips the message, so its heartbeats have to do.
-            let levels = cx.peers.levels_of(*node);
-            (*node == me || levels.is_some_and(|it| it.max >= FeatureLevel::STOP_LEASE))
-                && !round.synced.contains(node)
-                && reported_condition(replicas, cx.local, cx.peers, *node)
-                    == Some(Condition::Healthy)
-        };
-        let missing: Vec<NodeId> = cx.peers.nodes().chain([me]).filter(is_missing).collect();
-        let is_over = missing.is_empty() || round.deadline <= now;
-        if is_over {
-            round.expires = round.expires.min(now.after_ms(REUSE_MS));
+        let missing = round.missing(replicas, cx);
+        if missing.is_empty() || round.has_timed_out() {
+            self.ended = Some(round);
         } else {
             let request = Frame::Stop(StopMessage::Probe(round.number));
             missing.iter().for_each(|node| cx.peers.say(*node, &request, &[]));
+            self.round = Some(round);
         }
-        self.round = Some(round);
-        is_over.then_some(missing)
     }
 
     /// The controller asks for a sync.

@@ -39,7 +39,8 @@ pub const WITHOUT_PROBE: &[u8] = &[1];
 
 /// The first pause of a request that waits for the disk probe, ms.
 const PROBE_POLL_MS: u64 = 5;
-/// Every probe ends earlier. Only a request that its forwarder cannot repeat seems to be so old.
+/// Every probe ends earlier, unless this process pauses. A request that its forwarder cannot repeat
+/// seems to be so old.
 const PROBE_WAIT_MS: u64 = 60_000;
 
 /// The name of the peer port, unless `controller.listener.names` gives one.
@@ -72,7 +73,13 @@ pub fn handle(
     let wants_health = tag.is_some();
     let is_probed =
         tag.is_some_and(|tag| tag.data != WITHOUT_PROBE) && node.replicas.is_controller();
-    let hung = if is_probed { probe_disks(node, ctx)? } else { Vec::new() };
+    let Some(hung) = (if is_probed { probe_disks(node, ctx)? } else { Some(Vec::new()) }) else {
+        return Ok(Served::now(DescribeQuorumResponse {
+            error_code: ErrorCode::REQUEST_TIMED_OUT.0,
+            error_message: Some(Str::of("the probe of the disks has not ended")),
+            ..DescribeQuorumResponse::default()
+        }));
+    };
     let mut topics = Vec::new();
     for topic in super::distinct(request.topics, |topic| topic.topic_name.clone()) {
         let asked = super::distinct(topic.partitions, |partition| partition.partition_index);
@@ -133,15 +140,15 @@ fn health(data: Option<Bytes>) -> UnknownTags {
     tags
 }
 
-/// Waits for the disk probe. Returns the nodes that have failed it.
-fn probe_disks(node: &mut Node, ctx: &mut TurnContext<'_>) -> Result<Vec<NodeId>, Stop> {
+/// Waits for the disk probe. Returns the nodes that have failed it, or none if that stays unknown.
+fn probe_disks(node: &mut Node, ctx: &mut TurnContext<'_>) -> Result<Option<Vec<NodeId>>, Stop> {
     let stalled_ms = ctx.request.stalled_ms;
     match node.probe_disks(ctx) {
         None if stalled_ms < PROBE_WAIT_MS => Err(Stop::Until {
             need: Need::Told { log: LogId::METADATA },
             wait_ms: stalled_ms + stalled_ms.clamp(PROBE_POLL_MS, TICK_MS),
         }),
-        hung => Ok(hung.unwrap_or_default()),
+        hung => Ok(hung),
     }
 }
 

@@ -457,7 +457,7 @@ apis! {
     }
     55 DescribeQuorum in describe_quorum, versions 0..=2 {
         acls: [Describe Cluster],
-        errors: [3, 6, 31, 41, 42],
+        errors: [3, 6, 7, 31, 41, 42],
         secrets: none,
         no_workload: FOR_OPERATORS,
         serve: decoded(describe_quorum::handle),

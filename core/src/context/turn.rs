@@ -30,6 +30,8 @@ pub struct RequestContext {
     pub stalled_ms: u64,
     /// When it was first stalled or held.
     pub(crate) held_since: Option<Mono>,
+    /// Whether it was forwarded. Then it is not held here, but declined and sent again.
+    pub(crate) is_forwarded: bool,
     /// Its size.
     pub bytes: usize,
     /// Its client id and address.
