@@ -17,7 +17,7 @@ use super::Maintenance;
 use crate::context::{Local, Ticket, TurnContext};
 use crate::partition::compaction::clip;
 use crate::partition::log_config;
-use crate::partition::replica::spans;
+use crate::partition::replica::{TICK_MS, spans};
 use crate::peers::Peers;
 use crate::replicas::Replicas;
 use crate::replicas::reader::{LogReader, Piece};
@@ -33,6 +33,8 @@ use sordini_wire::batch::Batch;
 
 /// How long another replica may take over a piece, ms.
 const TIMEOUT_MS: u64 = 2000;
+/// The time between requests for records that the disk has no room for, ms.
+const NO_ROOM_INTERVAL_MS: u64 = 2000;
 
 /// The repair in progress.
 #[derive(Clone, Debug, Default)]
@@ -84,6 +86,24 @@ impl Repairs {
 }
 
 impl Maintenance {
+    /// Whether to ask for corrupt records in this tick. Without room they would be sent in vain,
+    /// but a response can also say that they are deleted.
+    pub(crate) fn should_request_repair(
+        &mut self,
+        replicas: &mut Replicas,
+        ctx: &mut TurnContext<'_>,
+        log: LogId,
+        at: Offset,
+    ) -> bool {
+        if !self.can_repair(replicas, ctx, log, at) {
+            return false;
+        }
+        let storage = replicas.storage();
+        let segment = storage.segments(log).iter().find(|segment| at < segment.next);
+        segment.is_some_and(|segment| storage.has_room_for(ctx.now, segment.bytes))
+            || ctx.now.mono.ms_since(Mono::default()) % NO_ROOM_INTERVAL_MS < TICK_MS
+    }
+
     /// Whether corrupt records could be rewritten now. If not, prepares their segment for it.
     pub(crate) fn can_repair(
         &mut self,

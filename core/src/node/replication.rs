@@ -214,7 +214,7 @@ impl Node {
                     self.waits.committed(log, end);
                 }
                 Event::RepairRequest { at, to, message } => {
-                    if self.maintenance.can_repair(&mut self.replicas, ctx, log, at) {
+                    if self.maintenance.should_request_repair(&mut self.replicas, ctx, log, at) {
                         self.replicas.send_to_replica(
                             &self.local,
                             &mut self.peers,

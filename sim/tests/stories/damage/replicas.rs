@@ -101,3 +101,24 @@ fn a_batch_that_a_diverged_leader_splits_is_found_when_it_is_read() {
     trio.start(&[other]);
     assert!(trio.node(to).expect("it runs").storage().faulty(log).touches(Offset(1), Offset(2)));
 }
+
+#[test]
+fn a_repair_without_room_seldom_makes_the_others_read() {
+    let mut trio = Trio::founded();
+    let damaged = leader(&trio);
+    let (log, other) = (replica(&trio, damaged).log, (damaged + 1) % 3);
+    let is_corrupt = |trio: &Trio| {
+        trio.node(damaged).expect("it runs").storage().faulty(log).touches(Offset(0), Offset(1))
+    };
+    trio.is_full = true;
+    assert!(trio.disks[damaged].rot("t-0/00000000000000000000.log", 7, 0x10));
+    fetch(&mut trio, damaged, 0);
+    trio.run(2000);
+    let before = trio.disks[other].counts.ops;
+    trio.run(10_000);
+    let operations = trio.disks[other].counts.ops - before;
+    assert!(is_corrupt(&trio) && operations <= 30, "{operations} operations in 100 ticks");
+    trio.is_full = false;
+    trio.run(2000);
+    assert!(!is_corrupt(&trio));
+}
