@@ -37,6 +37,8 @@ pub enum Action {
     /// Stop the cluster, and restore it without its corrupt records. It has no command, since only
     /// the operator can stop the nodes and bring their directories together.
     Restore,
+    /// Delete a mirror's copy, so that it is copied afresh. What its source no longer has is lost.
+    CopyAgain,
 }
 
 /// An action, and the command for it.
@@ -91,7 +93,7 @@ impl Remedy {
             lifted.push(("cleanup.policy", Some("compact,delete")));
             lifted.extend(["retention.ms", "retention.bytes"].map(|key| (key, Some("-1"))));
         }
-        if value(DELETION_PROTECTION).trim().eq_ignore_ascii_case("true") {
+        if is_protected(configs) {
             lifted.push((DELETION_PROTECTION, None));
         }
         let own = |key: &str| {
@@ -109,6 +111,21 @@ impl Remedy {
         let trim = format!("topic trim {topic} --partition {partition} --before {offset}");
         Remedy { before: alter(&lifted), after: alter(&restored), ..Action::Trim.by(trim) }
     }
+
+    /// Deletes a mirror's copy, which cannot be trimmed.
+    pub(crate) fn copy_again(topic: &str, configs: &[DescribeConfigsResourceResult]) -> Remedy {
+        let (key, is_protected) = (DELETION_PROTECTION, is_protected(configs));
+        Remedy {
+            before: is_protected.then(|| format!("topic alter {topic} --unset {key}")),
+            after: is_protected.then(|| format!("topic alter {topic} --set {key}=true")),
+            ..Action::CopyAgain.by(format!("topic delete {topic}"))
+        }
+    }
+}
+
+fn is_protected(configs: &[DescribeConfigsResourceResult]) -> bool {
+    let config = configs.iter().find(|config| *config.name == *DELETION_PROTECTION);
+    config.and_then(|c| c.value.as_deref()).is_some_and(|v| v.trim().eq_ignore_ascii_case("true"))
 }
 
 impl From<Action> for Remedy {

@@ -5,7 +5,7 @@ use crate::certificates::AUTHORIZER;
 use crate::metrics::{HTTP, page};
 use crate::process::until;
 use crate::shell::{Shell, scratch};
-use serde_json::json;
+use serde_json::{Value, json};
 
 #[test]
 fn a_topic_that_is_not_copied_fails_the_commands_that_concern_it() {
@@ -62,4 +62,35 @@ fn a_second_standby_learns_of_a_takeover_and_can_be_changed_while_paused() {
     assert_eq!(second.mirrors()["mirrors"][0]["without"], json!(["acls"]));
     let wrong = format!("mirror update old --source {}", first.broker.addr);
     has(&second.refused(&wrong), &["cannot use its source", "belongs to the cluster"]);
+}
+
+#[test]
+fn the_remedy_for_a_corrupt_copy_copies_it_again() {
+    let dir = scratch();
+    let (old, new) = pair(dir.path(), [&[], &[]]);
+    old.put("clicks", 0..3);
+    new.ok("mirror start old clicks --wait");
+    new.ok("topic alter clicks --set deletion.protection=true");
+    new.broker.stop();
+    let segment = dir.path().join("new/clicks-0/00000000000000000000.log");
+    let mut bytes = std::fs::read(&segment).expect("a segment");
+    bytes[65] ^= 1;
+    std::fs::write(&segment, bytes).expect("it is writable");
+
+    let new = broker(dir.path(), "new", &[]);
+    let remedy = || {
+        let found = new.run("cluster check --json", "").stdout;
+        serde_json::from_slice::<Value>(&found).expect("JSON")["problems"][0]["remedy"].clone()
+    };
+    until("the corruption to be found", || {
+        new.run("consume clicks --timeout 1", "");
+        remedy()["action"] == "copy_again"
+    });
+    let named = remedy();
+    let step = |key: &str| named[key].as_str().expect("a command");
+    new.ok(step("before"));
+    new.ok(step("command"));
+    until("the new copy", || new.run(step("after"), "").status.success());
+    new.await_copy(&old, "clicks");
+    new.ok("cluster check");
 }

@@ -12,6 +12,9 @@ use std::collections::BTreeMap;
 /// A recovery point is old after three intervals and this time for its uploads, ms.
 const POINT_SLACK_MS: u64 = 60_000;
 
+const COPY_ADVICE: &str = "It is a mirror's copy: if the source still has its records, delete the \
+    topic here to copy it afresh; otherwise trim it after `sordini mirror stop`";
+
 /// Something that an operator should know.
 #[derive(Debug, Default, Serialize)]
 pub struct Issue {
@@ -182,14 +185,19 @@ fn corruption(survey: &StoreSurvey, issues: &mut Issues) {
         let lost = marks.iter().find(|(_, mark)| is_lost(mark.from));
         let (node, mark) = *lost.unwrap_or(&marks[0]);
         let what = format!("has corrupt records from offset {}", mark.from);
+        let is_copy = survey.copies.contains(&place.0);
         let (kind, what) = match lost {
+            Some(_) if is_copy => {
+                ("unrepairable", format!("{what} on all replicas. {COPY_ADVICE}"))
+            }
             Some(_) => ("unrepairable", format!("{what} on all replicas; see docs/recovery.md")),
             None => ("corrupt_records", format!("{what} on node {node}, which await repair")),
         };
         let configs = survey.configs.get(&place.0).map_or(&[][..], Vec::as_slice);
-        // The broker refuses to trim its own topics.
+        // The broker refuses to trim its own topics, and copies.
         let remedy = match is_internal(&place.0) {
             true => lost.map(|_| Action::Restore.into()),
+            false if is_copy => lost.map(|_| Remedy::copy_again(&place.0, configs)),
             false => lost.map(|_| Remedy::trim((&place.0, place.1), mark.to, configs)),
         };
         issues.add(lost.is_some(), Issue { remedy, ..Issue::of_finding(kind, mark, &what) });
@@ -277,9 +285,14 @@ mod tests {
     }
 
     #[test]
-    fn an_internal_topic_is_restored_and_not_trimmed() {
-        for (topic, action) in [("t", Action::Trim), ("__consumer_offsets", Action::Restore)] {
+    fn internal_topics_and_copies_are_not_trimmed() {
+        for (topic, action) in [
+            ("t", Action::Trim),
+            ("__consumer_offsets", Action::Restore),
+            ("copy", Action::CopyAgain),
+        ] {
             let mut survey = cluster([Disabled; 3]);
+            survey.copies.insert("copy".into());
             survey.replicas.insert((topic.into(), 0), vec![1]);
             survey.statuses[0].findings = vec![finding(FindingKind::CorruptRecords, 0, 10)];
             survey.statuses[0].findings[0].topic = topic.into();

@@ -3,7 +3,7 @@
 use crate::output::story;
 use anyhow::{Error, Result};
 use sordini_client::admin::commands::{self, Command, CommandReply};
-use sordini_client::admin::describe_configs;
+use sordini_client::admin::{describe_configs, mirror};
 use sordini_client::host::in_parallel;
 use sordini_client::{Address, Cluster, Connection, Security, check_code};
 use sordini_core::base::store_status::{FindingKind, StoreStatus};
@@ -31,6 +31,8 @@ pub struct StoreSurvey {
     pub replicas: BTreeMap<(String, i32), Vec<i32>>,
     /// The configs of their topics, where those may be described.
     pub configs: BTreeMap<String, Vec<DescribeConfigsResourceResult>>,
+    /// The topics that are a mirror's copies. Known only if any topic has corrupt records.
+    pub copies: BTreeSet<String>,
 }
 
 impl StoreSurvey {
@@ -76,6 +78,9 @@ pub fn take(cluster: &mut Cluster) -> Result<StoreSurvey> {
             let configs = describe_configs(cluster, &name, None).unwrap_or_default();
             survey.configs.insert(name.to_string(), configs);
         }
+        let mirrors = mirror::overview(cluster).map(|all| all.mirrors).unwrap_or_default();
+        let topics = mirrors.into_iter().flat_map(|mirror| mirror.topics);
+        survey.copies = topics.filter(|one| one.phase.is_copy()).map(|one| one.topic).collect();
     }
     Ok(survey)
 }
