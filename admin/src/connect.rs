@@ -10,6 +10,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
 use sordini_client::client_properties::{self, Properties};
 use sordini_client::{Address, Brokers, ClientConfig, Cluster, Security};
+use sordini_client::{error_chain, is_disconnected};
 use sordini_wire::message::describe_cluster::DescribeClusterRequest;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -166,6 +167,13 @@ impl BrokerArg {
         self.client.timeout.map(|_| self.timeout())
     }
 
+    /// The same options with a timeout that ends within `left`, rounded up to whole seconds.
+    pub(crate) fn within(&self, left: Duration) -> BrokerArg {
+        let seconds = left.as_millis().div_ceil(1000).max(1).min(self.timeout().as_secs().into());
+        let timeout = Some(seconds as u32);
+        BrokerArg { client: ClientArgs { timeout, ..self.client.clone() }, ..self.clone() }
+    }
+
     /// Removes a `-X` property that the command itself obeys, under any of its `names`.
     /// [`BrokerArg::connect`] rejects those that no command has taken.
     pub fn take<T: FromStr<Err: Display>>(&mut self, names: &[&str]) -> Result<Option<T>> {
@@ -186,7 +194,7 @@ impl BrokerArg {
     pub fn resolve(&self) -> Result<(Brokers, Properties, Security)> {
         let file = self.client.file();
         let given: Properties = self.client.properties.iter().cloned().collect();
-        let mut all = self.client.merged(self.names_brokers())?;
+        let mut all = self.client.merged(self.names_brokers()).map_err(not_retriable)?;
         all.retain(|key, value| !value.is_empty() || key != PROTOCOL);
         let profile = self.client.chosen_profile();
         let ambient = variable(BROKER_VARIABLE);
@@ -214,8 +222,8 @@ impl BrokerArg {
         let security = Security::from_properties(&all).with_context(|| match &file {
             Some(file) if given.is_empty() => format!("in {}", file.display()),
             _ => "in the client properties (-X, --command-config, --profile)".into(),
-        })?;
-        Ok((brokers, all, security))
+        });
+        Ok((brokers, all, security.map_err(not_retriable)?))
     }
 
     /// Fails if `all` has the login of a profile whose cluster does not list these brokers.
@@ -247,6 +255,11 @@ impl Bootstrap {
     fn has(&self, address: &Address) -> bool {
         self.brokers.iter().any(|known| known == address)
     }
+}
+
+/// Keeps a file that cannot be read from passing for a lost connection, which is retried.
+fn not_retriable(error: anyhow::Error) -> anyhow::Error {
+    if is_disconnected(&error) { anyhow!(error_chain(&error)) } else { error }
 }
 
 /// The brokers that these properties name.

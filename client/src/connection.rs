@@ -171,6 +171,11 @@ impl Connection {
             if is_untrusted(&error) {
                 return error.context(format!("the TLS handshake with {address} failed"));
             }
+            // A port of the other kind closes the connection, or responds with something else.
+            if error.is::<TimedOut>() {
+                return error
+                    .context(format!("{address} accepts connections, but does not respond"));
+            }
             let is_tls = matches!(connection.link, Link::Socket(Transport::Tls(_)));
             let kind = if is_tls { "TLS" } else { "plaintext" };
             error.context(format!(

@@ -10,7 +10,7 @@ use crate::shell::{scratch, sordini, text};
 use serde_json::{Value, json};
 use sordini_wire::message::alter_partition_reassignments::*;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use tempfile::TempDir;
 
 const CONTROLLER: &str = "kafka_controller_kafkacontroller_";
@@ -252,13 +252,42 @@ fn a_check_that_cannot_connect_still_prints_json() {
 }
 
 #[test]
+fn a_check_stops_connecting_when_its_wait_ends() {
+    let nobody = reserve().to_string();
+    let out = sordini(["cluster", "check", "--wait", "2", "--broker", &nobody], "");
+    let said = text(&out.stderr);
+    let is_short = ["1", "2"].iter().any(|n| said.contains(&format!("gave up after {n} s")));
+    assert!(out.status.code() == Some(1) && is_short, "{said}");
+}
+
+#[test]
+fn a_check_does_not_wait_for_a_missing_file() {
+    let nobody = reserve().to_string();
+    for option in ["--profile", "--command-config"] {
+        let words = format!("cluster check --wait 86400 {option} absent --broker {nobody}");
+        let out = sordini(words.split(' '), "");
+        let said = text(&out.stderr);
+        assert!(out.status.code() == Some(1) && said.contains("absent"), "{said}");
+    }
+}
+
+#[test]
+fn a_silent_node_is_not_taken_for_a_wrong_port() {
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = silent.local_addr().expect("bound").to_string();
+    let out = sordini(["cluster", "check", "--timeout", "1", "--broker", &address], "");
+    let said = text(&out.stderr);
+    assert!(said.contains("but does not respond") && !said.contains("port?"), "{said}");
+}
+
+#[test]
 fn no_node_can_stop_just_after_another_has_frozen() {
     let (dir, layout) = (scratch(), Layout::new(3));
     let nodes = start_all(1..=3, |id| layout.start(id, dir.path(), &[]));
     let broker = layout.listen(2);
     let can_stop = || sordini(["cluster", "check", "--can-stop", "1", "--broker", &broker], "");
     until("a healthy cluster", || can_stop().status.success());
-    // The controller still has the result of that check's disk probe.
+    // Its heartbeats are still recent, as is that check's disk probe.
     nodes[2].signal("-STOP");
     let out = can_stop();
     nodes[2].signal("-CONT");

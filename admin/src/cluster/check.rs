@@ -83,10 +83,16 @@ fn as_json(problems: &[Issue], warnings: &[Issue]) -> String {
 
 /// The result of the first check that has no problems, or of the last one.
 fn wait(args: &CheckArgs) -> Result<Issues> {
-    let (until, mut is_announced) = (Instant::now() + Duration::from_secs(args.wait.into()), false);
+    let (began, wait) = (Instant::now(), Duration::from_secs(args.wait.into()));
+    // Retries end with the wait, unless --timeout asks for more.
+    let patience = match args.wait {
+        0 => args.broker.timeout(),
+        _ => wait.max(args.broker.given_timeout().unwrap_or_default()),
+    };
+    let mut is_announced = false;
     loop {
-        let found = check(args);
-        let is_over = Instant::now() + POLL_INTERVAL >= until;
+        let found = check(args, &args.broker.within(patience.saturating_sub(began.elapsed())));
+        let is_over = began.elapsed() + POLL_INTERVAL >= wait;
         let why = match &found {
             Ok(found) if !is_over && !found.problems.is_empty() => {
                 found.problems[0].message.clone()
@@ -103,10 +109,10 @@ fn wait(args: &CheckArgs) -> Result<Issues> {
     }
 }
 
-fn check(args: &CheckArgs) -> Result<Issues> {
+fn check(args: &CheckArgs, broker: &BrokerArg) -> Result<Issues> {
     let (mut survey, mut is_current) = match args.can_stop {
-        Some(_) => survey::take_current(&args.broker, Configs::Read)?,
-        None => (survey::take(&args.broker, Configs::Read)?, false),
+        Some(_) => survey::take_current(broker, Configs::Read)?,
+        None => (survey::take(broker, Configs::Read)?, false),
     };
     let is_in_doubt = survey.controller.is_some() && !survey.counts_hidden_topics;
     let doubt = is_in_doubt.then(|| Issue::new("hidden_topics", visibility::UNKNOWN.into()));
@@ -120,7 +126,7 @@ fn check(args: &CheckArgs) -> Result<Issues> {
             add_unchecked(&mut issues, &failures);
             if !failures.is_empty() && issues.problems.is_empty() {
                 // Such a node may have frozen since the survey.
-                (survey, is_current) = survey::take_current(&args.broker, Configs::Read)?;
+                (survey, is_current) = survey::take_current(broker, Configs::Read)?;
                 issues.problems = rules::stop(&survey, &stopped, args.allow_unavoidable);
             }
         }
@@ -135,13 +141,13 @@ fn check(args: &CheckArgs) -> Result<Issues> {
     }
     let mut issues = match survey.controller {
         Some(_) => {
-            let mut cluster = args.broker.connect()?;
-            let mut issues = cluster.with_retries(args.broker.timeout(), marks::survey)?;
-            let reports = cluster.with_retries(args.broker.timeout(), store::survey::take)?;
+            let mut cluster = broker.connect()?;
+            let mut issues = cluster.with_retries(broker.timeout(), marks::survey)?;
+            let reports = cluster.with_retries(broker.timeout(), store::survey::take)?;
             add_unchecked(&mut issues, &reports.failures);
             if !reports.failures.is_empty() && rules::health(&survey).is_empty() {
                 // Its peers may have missed that node meanwhile.
-                survey = survey::take(&args.broker, Configs::Read)?;
+                survey = survey::take(broker, Configs::Read)?;
             }
             let stored = judge(&reports);
             issues.problems.extend(stored.problems);

@@ -125,10 +125,12 @@ pub enum Configs {
 
 /// Surveys the cluster, retrying until the timeout while nodes fail or elect a controller.
 pub fn take(broker: &BrokerArg, configs: Configs) -> Result<Survey> {
-    let until = Instant::now() + broker.timeout();
+    let began = Instant::now();
+    let left = || broker.timeout().saturating_sub(began.elapsed());
     loop {
-        match attempt(broker, configs) {
-            Err(why) if (is_disconnected(&why) || is_retriable(&why)) && Instant::now() < until => {
+        // Connecting has retries of its own, which must not begin anew with the whole timeout.
+        match attempt(&broker.within(left()), configs) {
+            Err(why) if (is_disconnected(&why) || is_retriable(&why)) && left() > RETRY_BACKOFF => {
                 sleep(RETRY_BACKOFF);
             }
             done => return done,
