@@ -10,7 +10,14 @@ use serde_json::json;
 use sordini_client::admin::{describe_topic, describe_topics};
 use sordini_client::{ErrorCode, Partition, check_code};
 use sordini_wire::message::elect_leaders::{ElectLeadersRequest, TopicPartitions};
+use sordini_wire::primitive::Str;
 use std::collections::BTreeMap;
+
+/// The most partitions that one sentence names.
+const NAMED_MAX: usize = 10;
+
+/// The partitions whose election has failed, by error code and message.
+type Refusals = BTreeMap<(i16, Option<Str>), Vec<String>>;
 
 pub const EXAMPLES: &str = "\
 Examples:
@@ -74,21 +81,22 @@ pub fn run(args: &ElectArgs) -> Result<()> {
             let response = cluster.call_controller(&request)?;
             check_code(response.error_code, None, || "elect leaders".into()).map(|()| response)
         })?;
+        let mut refused = Refusals::new();
         for topic in response.replica_election_results {
             for one in topic.partition_result {
                 let Some(row) = rows.get_mut(&(topic.topic.clone(), one.partition_id)) else {
                     continue;
                 };
-                let what = || format!("elect a leader for {}-{}", topic.topic, one.partition_id);
-                match check_code(one.error_code, one.error_message.as_deref(), what) {
-                    Err(error) if one.error_code != ErrorCode::ELECTION_NOT_NEEDED.0 => {
-                        missing.push(story(&error));
-                        row["result"] = json!("failed");
-                    }
-                    _ => (row["result"], elected) = (json!("elected"), elected + 1),
+                if [0, ErrorCode::ELECTION_NOT_NEEDED.0].contains(&one.error_code) {
+                    (row["result"], elected) = (json!("elected"), elected + 1);
+                } else {
+                    row["result"] = json!("failed");
+                    let names = refused.entry((one.error_code, one.error_message)).or_default();
+                    names.push(format!("{}-{}", topic.topic, one.partition_id));
                 }
             }
         }
+        missing.extend(explain(&refused));
     }
     let columns = ["topic", "partition", "leader", "preferred", "result"];
     listing(args.json, &columns, &Vec::from_iter(rows.into_values()))?;
@@ -99,4 +107,31 @@ pub fn run(args: &ElectArgs) -> Result<()> {
         Visibility::of(cluster).warn();
     }
     complete(missing)
+}
+
+/// One sentence for each cause.
+fn explain(refused: &Refusals) -> Vec<String> {
+    let errors = refused.iter().filter_map(|((code, message), names)| {
+        let (named, rest) = names.split_at(names.len().min(NAMED_MAX));
+        let more =
+            if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+        let what = || format!("elect a leader for {}{more}", named.join(", "));
+        check_code(*code, message.as_deref(), what).err()
+    });
+    errors.map(|error| story(&error)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cause_is_named_once() {
+        let cause = |text: &str| (ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE.0, Some(text.into()));
+        let names = |count: usize| Vec::from_iter((0..count).map(|index| format!("t-{index}")));
+        let said = explain(&Refusals::from([(cause("a"), names(1)), (cause("b"), names(12))]));
+        assert_eq!(said.len(), 2);
+        assert!(said[0].starts_with("cannot elect a leader for t-0: a "), "{said:?}");
+        assert!(said[1].contains("t-8, t-9 and 2 more: b "), "{said:?}");
+    }
 }

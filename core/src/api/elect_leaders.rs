@@ -8,6 +8,7 @@ use super::metadata::{Led, led};
 use super::refusal::Refusal;
 use super::{Stop, needs_controller};
 use crate::acl::Operation;
+use crate::base::balance::Mark;
 use crate::base::{Call, Need};
 use crate::metadata::draft::Admin;
 use crate::metadata::{FeatureLevel, Metadata, NodeId, Partition, Topic, TopicRef};
@@ -192,10 +193,14 @@ fn elect(
         _ if leader < 0 || !isr.contains(&preferred) => {
             refused(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE)
         }
-        _ if admin.metadata().is_demoted(NodeId(preferred)) => Err(Refusal::new(
-            ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
-            format!("Node {preferred} is demoted. See `sordini cluster balance explain`"),
-        )),
+        _ if admin.metadata().is_demoted(NodeId(preferred)) => {
+            let marks = admin.metadata().balance().marks(NodeId(preferred));
+            let mark = marks.and_then(|marks| marks.trouble).unwrap_or(Mark::Demoted).name();
+            Err(Refusal::new(
+                ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
+                format!("Node {preferred} is {mark}. See `sordini cluster balance explain`"),
+            ))
+        }
         _ if changes_preferred(partition) => Err(Refusal::new(
             ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
             "A reassignment is changing the preferred replica. Repeat the election afterwards",

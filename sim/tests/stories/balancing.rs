@@ -11,6 +11,7 @@ use sordini_log::LogId;
 use sordini_wire::message::alter_partition_reassignments::*;
 use sordini_wire::message::create_topics::*;
 use sordini_wire::message::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
+use sordini_wire::message::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse};
 use sordini_wire::message::incremental_alter_configs::*;
 use sordini_wire::message::update_features::*;
 
@@ -410,6 +411,11 @@ fn loses_leaderships(frozen_ms: u64, running_ms: u64, mark: Mark) {
     assert_eq!(marks.and_then(|marks| marks.trouble), Some(mark));
     run(&mut cluster, 32_000, false);
     cluster.write();
+
+    let request = ElectLeadersRequest { topic_partitions: None, ..Default::default() };
+    let response: ElectLeadersResponse = cluster.ask(sick, &request, 2);
+    let said = response.replica_election_results[0].partition_result[0].error_message.as_deref();
+    assert!(said.is_some_and(|said| said.contains(&format!("is {}.", mark.name()))), "{said:?}");
 }
 
 #[test]
