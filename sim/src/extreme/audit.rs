@@ -2,6 +2,7 @@
 
 use super::cluster::{Cluster, Received};
 use crate::failure::Failure;
+use crate::load::wire;
 use bytes::Bytes;
 use sordini_core::group::Groups;
 use sordini_core::metadata::Metadata;
@@ -19,10 +20,7 @@ use sordini_wire::message::create_topics::{
 use sordini_wire::message::fetch::FetchResponse;
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use sordini_wire::message::header::ResponseHeader;
-use sordini_wire::message::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-    OffsetCommitResponse,
-};
+use sordini_wire::message::offset_commit::OffsetCommitResponse;
 use sordini_wire::primitive::Reader;
 
 /// The topic and group of the well-behaved client. No generated request names them.
@@ -91,13 +89,7 @@ impl Cluster {
 
     /// Commits the bystander's next offset, and checks that the last one is still there.
     pub fn serve_bystander(&mut self, offset: i64) -> Result<(), Failure> {
-        let partition =
-            OffsetCommitRequestPartition { committed_offset: offset, ..Default::default() };
-        let name = BYSTANDER.into();
-        let topic =
-            OffsetCommitRequestTopic { name, partitions: vec![partition], ..Default::default() };
-        let group_id = BYSTANDER.into();
-        let request = OffsetCommitRequest { group_id, topics: vec![topic], ..Default::default() };
+        let request = wire::commit_offsets(BYSTANDER.into(), BYSTANDER.into(), [(0, offset)]);
         let mut error = 0;
         // A leader transfer may be under way.
         for _ in 0..20 {

@@ -13,11 +13,8 @@ use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::ledger::{Known, Part};
 use crate::scenario::{BadInput, Params, keys};
-use sordini_wire::message::delete_records::{
-    DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsRequest,
-    DeleteRecordsResponse, DeleteRecordsTopic,
-};
-use sordini_wire::primitive::{Reader, Str};
+use sordini_wire::message::delete_records::{DeleteRecordsPartitionResult, DeleteRecordsResponse};
+use sordini_wire::primitive::Reader;
 use std::sync::Arc;
 use toml::Table;
 
@@ -92,19 +89,9 @@ impl Load for DeleteRecords {
                 ctx.ledger.ask_start(*part, Some(*offset).filter(|offset| *offset >= 0));
             }
         }
-        let partition = |wish: &Wish| DeleteRecordsPartition {
-            partition_index: wish.part.partition,
-            offset: wish.offset,
-            ..Default::default()
-        };
-        let topic = DeleteRecordsTopic {
-            name: Str::from(ctx.ledger.topics[usize::from(ctx.topic.0)].name.as_str()),
-            partitions: wishes.iter().map(partition).collect(),
-            ..Default::default()
-        };
+        let offsets = wishes.iter().map(|wish| (wish.part.partition, wish.offset));
         let timeout_ms = if self.lists { *ctx.chance.pick(&[30_000, 30_000, 100]) } else { 30_000 };
-        let request =
-            DeleteRecordsRequest { topics: vec![topic], timeout_ms, ..Default::default() };
+        let request = wire::delete_records(ctx.topic_name().into(), offsets, timeout_ms);
         let version = *ctx.chance.pick(&[0, 1, 2]);
         Some(ctx.ask(&request, version, 0))
     }

@@ -29,7 +29,7 @@ use sordini_wire::codec::Codec;
 use sordini_wire::message::Message;
 use sordini_wire::message::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use sordini_wire::message::add_partitions_to_txn::{
-    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
+    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
 };
 use sordini_wire::message::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use sordini_wire::message::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
@@ -460,18 +460,8 @@ impl Copier {
                 ctx.ask(&wire::produce(topic, Uuid::ZERO, partition, batch), 9, 0)
             }
             Next::AddPartition => {
-                let topic = AddPartitionsToTxnTopic {
-                    name: self.copies(),
-                    partitions: vec![partition],
-                    ..Default::default()
-                };
-                let request = AddPartitionsToTxnRequest {
-                    v3_and_below_transactional_id: self.id(partition),
-                    v3_and_below_producer_id: producer_id,
-                    v3_and_below_producer_epoch: producer_epoch,
-                    v3_and_below_topics: vec![topic],
-                    ..Default::default()
-                };
+                let topic = (self.copies(), vec![partition]);
+                let request = wire::add_partitions(self.id(partition), seat.producer, [topic]);
                 patient(ctx.ask(&request, 3, 0), PATIENCE)
             }
             Next::Write => {
@@ -511,13 +501,7 @@ impl Copier {
             }
             Next::Offsets => self.ask_commit(ctx, work, seat.producer),
             Next::End => {
-                let request = EndTxnRequest {
-                    transactional_id: self.id(partition),
-                    producer_id,
-                    producer_epoch,
-                    committed: work.wish?,
-                    ..Default::default()
-                };
+                let request = wire::end_txn(self.id(partition), seat.producer, work.wish?);
                 patient(ctx.ask(&request, if self.own_epochs { 5 } else { 3 }, 0), PATIENCE)
             }
             Next::Astray | Next::Check => return None,

@@ -7,10 +7,7 @@ use crate::failure::Failure;
 use crate::ledger::groups::{GroupPart, NAMED};
 use crate::ledger::members::Listing;
 use sordini_wire::message::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
-use sordini_wire::message::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-    OffsetCommitResponse,
-};
+use sordini_wire::message::offset_commit::OffsetCommitResponse;
 use sordini_wire::message::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
     OffsetDeleteResponse,
@@ -90,22 +87,8 @@ impl Load for GroupAdmin {
                 ctx.ask(&OffsetDeleteRequest { group_id, topics, ..Default::default() }, 0, 0)
             }
             Act::Reset(_) => {
-                let partition = |partition_index| OffsetCommitRequestPartition {
-                    partition_index,
-                    committed_offset,
-                    ..Default::default()
-                };
-                let partitions = indexes.map(partition).collect();
-                let request = OffsetCommitRequest {
-                    group_id,
-                    generation_id_or_member_epoch: -1,
-                    topics: vec![OffsetCommitRequestTopic {
-                        name,
-                        partitions,
-                        ..Default::default()
-                    }],
-                    ..Default::default()
-                };
+                let offsets = indexes.map(|index| (index, committed_offset));
+                let request = wire::commit_offsets(group_id, name, offsets);
                 ctx.ask(&request, 9, 0)
             }
         })

@@ -19,20 +19,15 @@ use crate::ledger::Part;
 use crate::ledger::groups::{GroupPart, TRANSACTIONS};
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
-use sordini_wire::message::add_partitions_to_txn::{
-    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
-};
+use sordini_wire::message::add_partitions_to_txn::AddPartitionsToTxnResponse;
 use sordini_wire::message::create_topics::CreateTopicsResponse;
 use sordini_wire::message::delete_topics::{
     DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
-use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
+use sordini_wire::message::end_txn::EndTxnResponse;
 use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use sordini_wire::message::list_offsets::ListOffsetsResponse;
-use sordini_wire::message::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-    OffsetCommitResponse,
-};
+use sordini_wire::message::offset_commit::OffsetCommitResponse;
 use sordini_wire::message::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestTopic, OffsetFetchResponse,
 };
@@ -324,22 +319,7 @@ impl Topic {
                 batch.push(ctx.wall_ms, None, Some(&value(ctx.client, 0)), &[]);
                 ctx.ask(&wire::produce(name, self.id, 0, batch.build()), 13, 0)
             }
-            Step::CommitOffset => {
-                let partition =
-                    OffsetCommitRequestPartition { committed_offset: OFFSET, ..Default::default() };
-                let topic = OffsetCommitRequestTopic {
-                    name,
-                    partitions: vec![partition],
-                    ..Default::default()
-                };
-                let request = OffsetCommitRequest {
-                    group_id: id,
-                    generation_id_or_member_epoch: -1,
-                    topics: vec![topic],
-                    ..Default::default()
-                };
-                ctx.ask(&request, 8, 0)
-            }
+            Step::CommitOffset => ctx.ask(&wire::commit_offsets(id, name, [(0, OFFSET)]), 8, 0),
             Step::Init => {
                 let request = InitProducerIdRequest {
                     transactional_id: Some(id),
@@ -349,15 +329,8 @@ impl Topic {
                 ctx.ask(&request, 4, 0)
             }
             Step::AddPartition => {
-                let topic =
-                    AddPartitionsToTxnTopic { name, partitions: vec![0], ..Default::default() };
-                let request = AddPartitionsToTxnRequest {
-                    v3_and_below_transactional_id: id,
-                    v3_and_below_producer_id: producer_id,
-                    v3_and_below_producer_epoch: producer_epoch,
-                    v3_and_below_topics: vec![topic],
-                    ..Default::default()
-                };
+                let request =
+                    wire::add_partitions(id, (producer_id, producer_epoch), [(name, vec![0])]);
                 ctx.ask(&request, 3, 0)
             }
             Step::Produce | Step::ProbeLateBatch => {
@@ -371,13 +344,7 @@ impl Topic {
                 ctx.ask(&request, 11 + i16::from(self.own_epochs) + i16::from(self.is_recreated), 0)
             }
             Step::End | Step::AwaitMarkers | Step::Abort => {
-                let request = EndTxnRequest {
-                    transactional_id: id,
-                    producer_id,
-                    producer_epoch,
-                    committed: step != Step::Abort,
-                    ..Default::default()
-                };
+                let request = wire::end_txn(id, (producer_id, producer_epoch), step != Step::Abort);
                 ctx.ask(&request, if self.own_epochs { 5 } else { 4 }, 0)
             }
             Step::ProbeOffset => {

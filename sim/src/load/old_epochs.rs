@@ -12,10 +12,8 @@ use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
-use sordini_wire::message::add_partitions_to_txn::{
-    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
-};
-use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
+use sordini_wire::message::add_partitions_to_txn::AddPartitionsToTxnResponse;
+use sordini_wire::message::end_txn::EndTxnResponse;
 use sordini_wire::message::find_coordinator::FindCoordinatorResponse;
 use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use sordini_wire::message::produce::{PartitionProduceData, ProduceRequest, ProduceResponse};
@@ -149,17 +147,9 @@ impl Load for Restarts {
                 };
                 ctx.ask(&request, 4, 0)
             }
-            Act::AddPartition((producer_id, producer_epoch)) => {
-                let (name, partitions) = (ctx.topic_name().into(), vec![0]);
-                let topic = AddPartitionsToTxnTopic { name, partitions, ..Default::default() };
-                let request = AddPartitionsToTxnRequest {
-                    v3_and_below_transactional_id: transactional_id,
-                    v3_and_below_producer_id: producer_id,
-                    v3_and_below_producer_epoch: producer_epoch,
-                    v3_and_below_topics: vec![topic],
-                    ..Default::default()
-                };
-                ctx.ask(&request, 3, 0)
+            Act::AddPartition(producer) => {
+                let topic = (ctx.topic_name().into(), vec![0]);
+                ctx.ask(&wire::add_partitions(transactional_id, producer, [topic]), 3, 0)
             }
             Act::AddOffsets((producer_id, producer_epoch)) => {
                 let request = AddOffsetsToTxnRequest {
@@ -175,14 +165,8 @@ impl Load for Restarts {
                 let (request, version) = (unknown_producer(ctx), *ctx.chance.pick(&[9, 12]));
                 ctx.ask(&request, version, 0)
             }
-            Act::Abort((producer_id, producer_epoch)) => {
-                let request = EndTxnRequest {
-                    transactional_id,
-                    producer_id,
-                    producer_epoch,
-                    ..Default::default()
-                };
-                ctx.ask(&request, 3, 0)
+            Act::Abort(producer) => {
+                ctx.ask(&wire::end_txn(transactional_id, producer, false), 3, 0)
             }
         };
         Some(patient(ask, PATIENCE))

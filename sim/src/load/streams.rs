@@ -21,10 +21,7 @@ use sordini_btree::BTreeSet;
 use sordini_wire::message::join_group::{
     JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
 };
-use sordini_wire::message::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-    OffsetCommitResponse,
-};
+use sordini_wire::message::offset_commit::OffsetCommitResponse;
 use sordini_wire::message::streams_group_describe::{
     StreamsGroupDescribeRequest, StreamsGroupDescribeResponse,
 };
@@ -233,18 +230,8 @@ impl Member {
         let group = ctx.ledger.groups.number(&self.group);
         let part = (group, Part { topic: ctx.topic, partition: partition_index });
         let committed_offset = (ctx.now / MS) as i64;
-        let partition = OffsetCommitRequestPartition {
-            partition_index,
-            committed_offset,
-            ..Default::default()
-        };
-        let (name, partitions) = (ctx.topic_name().into(), vec![partition]);
-        let mut request = OffsetCommitRequest {
-            group_id: self.group.as_str().into(),
-            generation_id_or_member_epoch: -1,
-            topics: vec![OffsetCommitRequestTopic { name, partitions, ..Default::default() }],
-            ..Default::default()
-        };
+        let (group, topic) = (self.group.as_str().into(), ctx.topic_name().into());
+        let mut request = wire::commit_offsets(group, topic, [(partition_index, committed_offset)]);
         if self.epoch > 0 {
             request.generation_id_or_member_epoch = self.epoch;
             (request.member_id, request.group_instance_id) =

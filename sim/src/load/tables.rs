@@ -286,13 +286,7 @@ impl Load for Table {
                 for (key, value) in last.into_iter().filter(|_| *commits) {
                     may.entry(key).or_insert_with(|| BTreeSet::from([None])).insert(value);
                 }
-                let request = EndTxnRequest {
-                    transactional_id: id(ctx),
-                    producer_id,
-                    producer_epoch,
-                    committed: *commits,
-                    ..Default::default()
-                };
+                let request = wire::end_txn(id(ctx), (producer_id, producer_epoch), *commits);
                 Some(patient(ctx.ask(&request, 5, 0)))
             }
             Work::Write { .. } => {

@@ -22,9 +22,7 @@ use sordini_wire::message::create_partitions::{
 use sordini_wire::message::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
 };
-use sordini_wire::message::delete_records::{
-    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
-};
+use sordini_wire::message::delete_records::DeleteRecordsResponse;
 use sordini_wire::message::delete_topics::{
     DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
@@ -180,11 +178,8 @@ impl Load for Topics {
                 ctx.ask(&request, 1, 0)
             }
             Act::Trim => {
-                let (name, partitions) =
-                    (names[0].clone(), vec![DeleteRecordsPartition::default()]);
-                let topics = vec![DeleteRecordsTopic { name, partitions, ..Default::default() }];
-                let timeout_ms = self.timeout_ms(ctx);
-                let request = DeleteRecordsRequest { topics, timeout_ms, ..Default::default() };
+                let request =
+                    wire::delete_records(names[0].clone(), [(0, 0)], self.timeout_ms(ctx));
                 // The topic may not exist, and a lookup of its leader would then never end.
                 Ask { to: Destination::Any, ..ctx.ask(&request, 2, 0) }
             }

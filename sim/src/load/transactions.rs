@@ -42,7 +42,7 @@ use sordini_wire::codec::Codec;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::add_partitions_to_txn::{
-    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
+    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
 };
 use sordini_wire::message::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
 use sordini_wire::message::describe_transactions::DescribeTransactionsRequest;
@@ -330,18 +330,8 @@ impl Transactor {
             false => &transaction.writes[..],
         };
         let partitions: BTreeSet<i32> = writes.iter().map(|write| write.partition).collect();
-        let topic = AddPartitionsToTxnTopic {
-            name: topic_name,
-            partitions: partitions.into_iter().collect(),
-            ..Default::default()
-        };
-        let request = AddPartitionsToTxnRequest {
-            v3_and_below_transactional_id: transactional_id,
-            v3_and_below_producer_id: id,
-            v3_and_below_producer_epoch: epoch,
-            v3_and_below_topics: vec![topic],
-            ..Default::default()
-        };
+        let topic = (topic_name, partitions.into_iter().collect());
+        let request = wire::add_partitions(transactional_id, (id, epoch), [topic]);
         let version = *ctx.chance.pick(&[0, 3]);
         patient(ctx.ask(&request, version, 0), self.patience)
     }
@@ -368,14 +358,8 @@ impl Transactor {
     }
 
     fn ask_end(&mut self, ctx: &mut ClientContext<'_>, commits: bool) -> Ask {
-        let (producer_id, producer_epoch) = self.producer.expect("the caller has looked");
-        let request = EndTxnRequest {
-            transactional_id: self.id(ctx),
-            producer_id,
-            producer_epoch,
-            committed: commits,
-            ..Default::default()
-        };
+        let producer = self.producer.expect("the caller has looked");
+        let request = wire::end_txn(self.id(ctx), producer, commits);
         self.transaction.as_mut().expect("the caller has looked").end = End::Asked { commits };
         if commits {
             ctx.ledger.transactions.committing((ctx.client, self.number), ctx.now);

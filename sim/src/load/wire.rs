@@ -9,7 +9,14 @@ use sordini_wire::api::{ApiKey, request_header_version, response_header_version}
 use sordini_wire::batch::{Batch, BatchView, RecordView, split};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
+use sordini_wire::message::add_partitions_to_txn::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
+};
 use sordini_wire::message::create_topics::{CreatableTopic, CreateTopicsRequest};
+use sordini_wire::message::delete_records::{
+    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
+};
+use sordini_wire::message::end_txn::EndTxnRequest;
 use sordini_wire::message::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
 };
@@ -22,6 +29,9 @@ use sordini_wire::message::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
 use sordini_wire::message::metadata::{MetadataRequest, MetadataRequestTopic};
+use sordini_wire::message::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use sordini_wire::message::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
     TopicProduceData,
@@ -169,6 +179,66 @@ pub fn producer_id() -> InitProducerIdRequest {
         transaction_timeout_ms: 60_000,
         ..Default::default()
     }
+}
+
+/// Adds partitions, by topic, to a producer's transaction, in version 3 or earlier.
+pub fn add_partitions(
+    id: Str,
+    (producer_id, epoch): (i64, i16),
+    topics: impl IntoIterator<Item = (Str, Vec<i32>)>,
+) -> AddPartitionsToTxnRequest {
+    let topic =
+        |(name, partitions)| AddPartitionsToTxnTopic { name, partitions, ..Default::default() };
+    AddPartitionsToTxnRequest {
+        v3_and_below_transactional_id: id,
+        v3_and_below_producer_id: producer_id,
+        v3_and_below_producer_epoch: epoch,
+        v3_and_below_topics: topics.into_iter().map(topic).collect(),
+        ..Default::default()
+    }
+}
+
+/// Commits or aborts a producer's transaction.
+pub fn end_txn(transactional_id: Str, producer: (i64, i16), committed: bool) -> EndTxnRequest {
+    let (producer_id, producer_epoch) = producer;
+    EndTxnRequest { transactional_id, producer_id, producer_epoch, committed, ..Default::default() }
+}
+
+/// Commits offsets, by partition, from outside the group.
+pub fn commit_offsets(
+    group_id: Str,
+    name: Str,
+    offsets: impl IntoIterator<Item = (i32, i64)>,
+) -> OffsetCommitRequest {
+    let partition = |(partition_index, committed_offset)| OffsetCommitRequestPartition {
+        partition_index,
+        committed_offset,
+        ..Default::default()
+    };
+    let partitions = offsets.into_iter().map(partition).collect();
+    let topics = vec![OffsetCommitRequestTopic { name, partitions, ..Default::default() }];
+    OffsetCommitRequest {
+        group_id,
+        generation_id_or_member_epoch: -1,
+        topics,
+        ..Default::default()
+    }
+}
+
+/// Deletes the records below offsets, by partition.
+pub fn delete_records(
+    name: Str,
+    offsets: impl IntoIterator<Item = (i32, i64)>,
+    timeout_ms: i32,
+) -> DeleteRecordsRequest {
+    let partition = |(partition_index, offset)| DeleteRecordsPartition {
+        partition_index,
+        offset,
+        ..Default::default()
+    };
+    let partitions = offsets.into_iter().map(partition).collect();
+    let topics = vec![DeleteRecordsTopic { name, partitions, ..Default::default() }];
+    DeleteRecordsRequest { topics, timeout_ms, ..Default::default() }
 }
 
 /// A batch whose header says this of its largest timestamp.

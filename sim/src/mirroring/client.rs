@@ -5,16 +5,17 @@ use super::calls::{Caller, Request};
 use super::history::Place;
 use super::{Due, Pair, Shared, Side};
 use crate::heap::{MS, Nanos};
+use crate::load::{offsets, wire};
 use bytes::Bytes;
 use sordini_btree::BTreeMap;
 use sordini_core::base::commands::{CommandRequest, CommandResult};
 use sordini_wire::batch::{Batch, split_prefix};
 use sordini_wire::error::ErrorCode;
-use sordini_wire::message::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use sordini_wire::message::fetch::FetchResponse;
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use sordini_wire::message::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use sordini_wire::message::metadata::MetadataResponse;
 use sordini_wire::message::{Message, list_offsets, offset_commit, offset_fetch, produce};
-use sordini_wire::primitive::{Reader, Str};
+use sordini_wire::primitive::{Reader, Str, Uuid};
 use std::cell::RefMut;
 use std::task::Poll;
 
@@ -146,15 +147,7 @@ impl<'p> Client<'p> {
         let node = match server {
             Server::Any => return Some(any),
             Server::Leader((topic, index)) => {
-                let topics = Some(vec![MetadataRequestTopic {
-                    name: Some(Str::of(topic)),
-                    ..Default::default()
-                }]);
-                let request = MetadataRequest {
-                    topics,
-                    allow_auto_topic_creation: false,
-                    ..Default::default()
-                };
+                let request = wire::describe_topic(topic, false);
                 let response: MetadataResponse = self.ask(side, any, 12, &request).await?;
                 response
                     .topics
@@ -204,23 +197,8 @@ impl<'p> Client<'p> {
         batch: Bytes,
         id: Option<Str>,
     ) -> Result<i64, ErrorCode> {
-        let partition_data = vec![produce::PartitionProduceData {
-            index: place.1,
-            records: Some(batch.into()),
-            ..Default::default()
-        }];
-        let topic_data = vec![produce::TopicProduceData {
-            name: Str::of(place.0),
-            partition_data,
-            ..Default::default()
-        }];
-        let request = produce::ProduceRequest {
-            transactional_id: id,
-            acks: -1,
-            timeout_ms: 1000,
-            topic_data,
-            ..Default::default()
-        };
+        let mut request = wire::produce(Str::of(place.0), Uuid::default(), place.1, batch);
+        (request.transactional_id, request.timeout_ms) = (id, 1000);
         let read = |response: produce::ProduceResponse| {
             let result = &response.responses[0].partition_responses[0];
             checked(result.error_code, result.base_offset)
@@ -246,16 +224,9 @@ impl<'p> Client<'p> {
         offset: i64,
         is_committed: bool,
     ) -> Result<Fetched, ErrorCode> {
-        let partitions = vec![FetchPartition {
-            current_leader_epoch,
-            partition: place.1,
-            fetch_offset: offset,
-            partition_max_bytes: 1 << 20,
-            ..Default::default()
-        }];
-        let topics = vec![FetchTopic { topic: Str::of(place.0), partitions, ..Default::default() }];
-        let request =
-            FetchRequest { isolation_level: is_committed.into(), topics, ..Default::default() };
+        let mut request = wire::fetch(place.0, place.1, offset, 1 << 20, 0);
+        (request.isolation_level, request.min_bytes) = (is_committed.into(), 0);
+        request.topics[0].partitions[0].current_leader_epoch = current_leader_epoch;
         let read = |response: FetchResponse| {
             let data = response
                 .responses
@@ -287,17 +258,8 @@ impl<'p> Client<'p> {
         place: Place,
         is_end: bool,
     ) -> Result<i64, ErrorCode> {
-        use list_offsets::*;
-        let timestamp = if is_end { -1 } else { -2 };
-        let partitions = vec![ListOffsetsPartition {
-            partition_index: place.1,
-            timestamp,
-            ..Default::default()
-        }];
-        let topics =
-            vec![ListOffsetsTopic { name: Str::of(place.0), partitions, ..Default::default() }];
-        let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
-        let read = |response: ListOffsetsResponse| {
+        let request = wire::list_offsets(place.0, &[(place.1, if is_end { -1 } else { -2 })]);
+        let read = |response: list_offsets::ListOffsetsResponse| {
             let result = &response.topics[0].partitions[0];
             checked(result.error_code, result.offset)
         };
@@ -311,20 +273,8 @@ impl<'p> Client<'p> {
         place: Place,
         offset: i64,
     ) -> Result<(), ErrorCode> {
-        use offset_commit::*;
-        let partitions = vec![OffsetCommitRequestPartition {
-            partition_index: place.1,
-            committed_offset: offset,
-            ..Default::default()
-        }];
-        let topics = vec![OffsetCommitRequestTopic {
-            name: Str::of(place.0),
-            partitions,
-            ..Default::default()
-        }];
-        let request =
-            OffsetCommitRequest { group_id: Str::of(group), topics, ..Default::default() };
-        let read = |response: OffsetCommitResponse| {
+        let request = wire::commit_offsets(Str::of(group), Str::of(place.0), [(place.1, offset)]);
+        let read = |response: offset_commit::OffsetCommitResponse| {
             checked(response.topics[0].partitions[0].error_code, ())
         };
         self.call((side, Server::Coordinator(GROUP, group)), 8, &request, read).await
@@ -344,18 +294,13 @@ impl<'p> Client<'p> {
             partition_indexes: vec![place.1],
             ..Default::default()
         };
-        let topics = (!is_monitor).then(|| vec![topic]);
-        let groups = vec![OffsetFetchRequestGroup {
-            group_id: Str::of(group),
-            topics,
-            ..Default::default()
-        }];
+        let mut request = offsets::fetch_all(group, false);
+        request.groups[0].topics = (!is_monitor).then(|| vec![topic]);
         let read = |response: OffsetFetchResponse| {
             let found = response.groups[0].topics.iter().flat_map(|topic| &topic.partitions).next();
             checked(response.groups[0].error_code, ())?;
             found.map_or(Ok(-1), |found| checked(found.error_code, found.committed_offset))
         };
-        let request = OffsetFetchRequest { groups, ..Default::default() };
         self.call((side, Server::Coordinator(GROUP, group)), 8, &request, read).await
     }
 }

@@ -7,18 +7,16 @@ use super::client::{Client, Server, TRANSACTION, checked};
 use super::history::{CONSUMED, LATE, LEDGERS, Place, Sent, TABLE, TRIMMED};
 use super::tasks::Task;
 use crate::failure::Failure;
+use crate::load::wire;
 use crate::scenario::Ending;
 use bytes::Bytes;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
 use sordini_wire::error::ErrorCode;
-use sordini_wire::message::add_partitions_to_txn::{
-    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
-};
-use sordini_wire::message::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest};
-use sordini_wire::message::delete_records::{DeleteRecordsResponse, DeleteRecordsTopic};
-use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
+use sordini_wire::message::add_partitions_to_txn::AddPartitionsToTxnResponse;
+use sordini_wire::message::delete_records::DeleteRecordsResponse;
+use sordini_wire::message::end_txn::EndTxnResponse;
 use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use sordini_wire::primitive::Str;
 
@@ -211,18 +209,9 @@ async fn transact(mut client: Client<'_>) -> Result<(), Failure> {
 async fn transfer(client: &mut Client<'_>, session: &mut Session) -> Result<bool, Failure> {
     let (side, id) = (session.side, Str::of(TRANSACTIONAL_ID));
     let coordinator = (side, Server::Coordinator(TRANSACTION, TRANSACTIONAL_ID));
-    let topic = |(name, index): Place| AddPartitionsToTxnTopic {
-        name: Str::of(name),
-        partitions: vec![index],
-        ..Default::default()
-    };
-    let request = AddPartitionsToTxnRequest {
-        v3_and_below_transactional_id: id.clone(),
-        v3_and_below_producer_id: session.id,
-        v3_and_below_producer_epoch: session.epoch,
-        v3_and_below_topics: LEDGERS.map(topic).into(),
-        ..Default::default()
-    };
+    let (producer, topics) =
+        ((session.id, session.epoch), LEDGERS.map(|(name, index)| (Str::of(name), vec![index])));
+    let request = wire::add_partitions(id.clone(), producer, topics);
     let read = |response: AddPartitionsToTxnResponse| {
         let mut results = response
             .results_by_topic_v3_and_below
@@ -253,14 +242,7 @@ async fn transfer(client: &mut Client<'_>, session: &mut Session) -> Result<bool
     }
     let committed = client.below(odds) > 0;
     client.pair().history.transactions[number].take_if(|_| committed);
-    let (producer_id, producer_epoch) = (session.id, session.epoch);
-    let request = EndTxnRequest {
-        transactional_id: id,
-        producer_id,
-        producer_epoch,
-        committed,
-        ..Default::default()
-    };
+    let request = wire::end_txn(id, producer, committed);
     let ended =
         client.call(coordinator, 3, &request, |r: EndTxnResponse| checked(r.error_code, ())).await;
     if ended.is_ok() {
@@ -341,11 +323,7 @@ async fn trim(mut client: Client<'_>) -> Result<(), Failure> {
 pub(super) async fn delete_records(client: &mut Client<'_>, keep: i64) -> Result<(), ErrorCode> {
     let offset = (client.bound(Side::Old, TRIMMED, true).await? - keep).max(0);
     client.with(|pair| pair.history.deleted = pair.history.deleted.max(offset));
-    let partitions =
-        vec![DeleteRecordsPartition { partition_index: TRIMMED.1, offset, ..Default::default() }];
-    let topics =
-        vec![DeleteRecordsTopic { name: Str::of(TRIMMED.0), partitions, ..Default::default() }];
-    let request = DeleteRecordsRequest { topics, timeout_ms: 1000, ..Default::default() };
+    let request = wire::delete_records(Str::of(TRIMMED.0), [(TRIMMED.1, offset)], 1000);
     let read = |r: DeleteRecordsResponse| checked(r.topics[0].partitions[0].error_code, ());
     client.call((Side::Old, Server::Leader(TRIMMED)), 2, &request, read).await
 }

@@ -5,7 +5,7 @@ use crate::ledger::transactions::Key;
 use crate::load::tenure::Tenure;
 use crate::load::transactional::{PATIENCE, ask_coordinator, is_shut_out, patient};
 use crate::load::{Ask, Asked, ClientContext, Outcome, wire};
-use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
+use sordini_wire::message::end_txn::EndTxnResponse;
 use sordini_wire::message::find_coordinator::FindCoordinatorResponse;
 use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use sordini_wire::message::offset_commit::OffsetCommitRequest;
@@ -67,13 +67,8 @@ impl Committer {
                 if commits {
                     ctx.ledger.transactions.committing((ctx.client, self.number), ctx.now);
                 }
-                let request = EndTxnRequest {
-                    transactional_id,
-                    producer_id,
-                    producer_epoch,
-                    committed: commits,
-                    ..Default::default()
-                };
+                let request =
+                    wire::end_txn(transactional_id, (producer_id, producer_epoch), commits);
                 ctx.ask(&request, 5, 0)
             }
         };

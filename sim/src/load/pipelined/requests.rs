@@ -8,16 +8,14 @@ use crate::load::transactional::create_topic;
 use crate::load::{Ask, Asked, ClientContext, wire};
 use sordini_wire::message::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use sordini_wire::message::add_partitions_to_txn::{
-    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
+    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
 };
 use sordini_wire::message::create_topics::CreateTopicsResponse;
-use sordini_wire::message::delete_records::{
-    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
-};
+use sordini_wire::message::delete_records::DeleteRecordsResponse;
 use sordini_wire::message::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, TopicRequest,
 };
-use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
+use sordini_wire::message::end_txn::EndTxnResponse;
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use sordini_wire::message::txn_offset_commit::{
@@ -37,18 +35,9 @@ fn first_error(mut codes: impl Iterator<Item = i16>) -> i16 {
 }
 
 fn add_partitions(id: Str, producer: (i64, i16), logs: &[&LogName]) -> AddPartitionsToTxnRequest {
-    let topics = logs.chunk_by(|a, b| a.0 == b.0).map(|logs| AddPartitionsToTxnTopic {
-        name: logs[0].0.as_str().into(),
-        partitions: logs.iter().map(|(_, partition)| *partition).collect(),
-        ..Default::default()
-    });
-    AddPartitionsToTxnRequest {
-        v3_and_below_transactional_id: id,
-        v3_and_below_producer_id: producer.0,
-        v3_and_below_producer_epoch: producer.1,
-        v3_and_below_topics: topics.collect(),
-        ..Default::default()
-    }
+    let topic =
+        |logs: &[&LogName]| (logs[0].0.as_str().into(), logs.iter().map(|log| log.1).collect());
+    wire::add_partitions(id, producer, logs.chunk_by(|a, b| a.0 == b.0).map(topic))
 }
 
 impl Pipelined {
@@ -105,13 +94,7 @@ impl Pipelined {
                 if commits {
                     ctx.ledger.transactions.committing((ctx.client, self.number), ctx.now);
                 }
-                let request = EndTxnRequest {
-                    transactional_id,
-                    producer_id,
-                    producer_epoch,
-                    committed: commits,
-                    ..Default::default()
-                };
+                let request = wire::end_txn(transactional_id, producer, commits);
                 ctx.ask(&request, 4 + i16::from(v2), 0)
             }
             Step::DescribeProducers | Step::WriteMarker(_) | Step::Trim | Step::Read => {
@@ -152,14 +135,7 @@ impl Pipelined {
                 let partition_index = log.1;
                 let known = ctx.ledger.transactions.logs.entry(log).or_default();
                 known.trimmed_to = known.trimmed_to.max(offset);
-                let partitions =
-                    vec![DeleteRecordsPartition { partition_index, offset, ..Default::default() }];
-                let topics = vec![DeleteRecordsTopic { name, partitions, ..Default::default() }];
-                ctx.ask(
-                    &DeleteRecordsRequest { topics, timeout_ms: 5000, ..Default::default() },
-                    2,
-                    0,
-                )
+                ctx.ask(&wire::delete_records(name, [(partition_index, offset)], 5000), 2, 0)
             }
             _ => {
                 let mut request = wire::fetch(&name, log.1, offset, 10_000, 50);

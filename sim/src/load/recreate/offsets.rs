@@ -5,10 +5,7 @@ use crate::ledger::admin::Name;
 use crate::ledger::incarnations::{Id, shared_name};
 use crate::load::{Ask, Asked, ClientContext, Outcome, wire};
 use sordini_btree::BTreeMap;
-use sordini_wire::message::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-    OffsetCommitResponse,
-};
+use sordini_wire::message::offset_commit::OffsetCommitResponse;
 use sordini_wire::message::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestTopic, OffsetFetchResponse,
 };
@@ -34,17 +31,7 @@ impl Offsets {
     /// An OffsetCommit request that names the topic without its id.
     pub fn commit(&mut self, ctx: &mut ClientContext<'_>, name: Name) -> Ask {
         self.last += 1;
-        let partitions = vec![OffsetCommitRequestPartition {
-            committed_offset: self.last,
-            ..Default::default()
-        }];
-        let name = shared_name(name).into();
-        let request = OffsetCommitRequest {
-            group_id: group(ctx),
-            generation_id_or_member_epoch: -1,
-            topics: vec![OffsetCommitRequestTopic { name, partitions, ..Default::default() }],
-            ..Default::default()
-        };
+        let request = wire::commit_offsets(group(ctx), shared_name(name).into(), [(0, self.last)]);
         ctx.ask(&request, 8, 0)
     }
 

@@ -11,9 +11,7 @@ use crate::ledger::tables::{Deletions, Keys};
 use crate::load::{Ask, Asked, ClientContext, Outcome, wire};
 use crate::scenario::{BadInput, Params};
 use sordini_wire::message::create_topics::CreatableTopicConfig;
-use sordini_wire::message::delete_records::{
-    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
-};
+use sordini_wire::message::delete_records::DeleteRecordsResponse;
 use sordini_wire::message::list_offsets::ListOffsetsResponse;
 use sordini_wire::primitive::{Reader, Str};
 
@@ -138,9 +136,7 @@ pub(super) fn ask_trim(ctx: &mut ClientContext<'_>, topic: &str) -> Ask {
     let offset = offset.max(ctx.ledger.first_offset);
     let known = deletions(ctx, topic);
     known.requested = known.requested.max(offset);
-    let partitions = vec![DeleteRecordsPartition { offset, ..Default::default() }];
-    let topics = vec![DeleteRecordsTopic { name: topic.into(), partitions, ..Default::default() }];
-    ctx.ask(&DeleteRecordsRequest { topics, timeout_ms: 30_000, ..Default::default() }, 2, offset)
+    ctx.ask(&wire::delete_records(topic.into(), [(0, offset)], 30_000), 2, offset)
 }
 
 /// The outcome of that.

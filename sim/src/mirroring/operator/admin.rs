@@ -1,5 +1,6 @@
 //! The operator's requests.
 
+use crate::load::wire;
 use crate::mirroring::client::{Client, Server, checked};
 use crate::mirroring::history::PLAIN;
 use crate::mirroring::{Side, kafka};
@@ -10,9 +11,7 @@ use sordini_wire::error::ErrorCode;
 use sordini_wire::message::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
 };
-use sordini_wire::message::create_topics::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
-};
+use sordini_wire::message::create_topics::{CreatableTopicConfig, CreateTopicsResponse};
 use sordini_wire::message::delete_topics::{
     DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
@@ -91,15 +90,8 @@ pub(super) async fn create_topic(client: &mut Client<'_>, name: &'static str, pa
         value: Some(value.into()),
         ..Default::default()
     };
-    let configs = configs.into_iter().map(config).collect();
-    let topics = vec![CreatableTopic {
-        name: Str::of(name),
-        num_partitions: partitions,
-        replication_factor: -1,
-        configs,
-        ..Default::default()
-    }];
-    let request = CreateTopicsRequest { topics, timeout_ms: TIMEOUT_MS, ..Default::default() };
+    let mut request = wire::create_topic(name, partitions, TIMEOUT_MS);
+    request.topics[0].configs = configs.into_iter().map(config).collect();
     let read = |response: CreateTopicsResponse| checked(response.topics[0].error_code, ());
     while let Err(code) = client.call((Side::Old, Server::Any), 7, &request, read).await
         && code != ErrorCode::TOPIC_ALREADY_EXISTS
@@ -140,19 +132,7 @@ pub(super) async fn delete_topic(client: &mut Client<'_>, side: Side, id: [u8; 1
 
 /// Tiers the copy of [`PLAIN`], if the scenario has a store. False if that is to be tried again.
 pub(super) async fn tier(client: &mut Client<'_>, side: Side) -> bool {
-    let config = |(name, value): (&str, &str)| alter::AlterableConfig {
-        name: name.into(),
-        value: Some(value.into()),
-        ..Default::default()
-    };
-    let resource = alter::AlterConfigsResource {
-        resource_type: 2,
-        resource_name: Str::of(PLAIN),
-        configs: TIERED.map(config).into(),
-        ..Default::default()
-    };
-    let request =
-        alter::IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
+    let request = wire::set_configs((2, PLAIN), &TIERED.map(|(key, value)| (key, value.into())));
     let read = |r: alter::IncrementalAlterConfigsResponse| checked(r.responses[0].error_code, ());
     !is_tiered(client, side) || client.call((side, Server::Any), 1, &request, read).await.is_ok()
 }

@@ -20,14 +20,11 @@ use sordini_wire::batch::{Batch, BatchBuilder};
 use sordini_wire::codec::Codec;
 use sordini_wire::message::Message;
 use sordini_wire::message::create_topics::CreateTopicsResponse;
-use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
+use sordini_wire::message::end_txn::EndTxnResponse;
 use sordini_wire::message::fetch::FetchResponse;
 use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use sordini_wire::message::list_offsets::ListOffsetsResponse;
-use sordini_wire::message::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-    OffsetCommitResponse,
-};
+use sordini_wire::message::offset_commit::OffsetCommitResponse;
 use sordini_wire::primitive::{Reader, Str, Uuid};
 
 /// The probe's topic, group and transactional id.
@@ -342,15 +339,7 @@ impl Probe<'_> {
     }
 
     fn commit(&mut self) -> Attempt<()> {
-        let partitions = vec![OffsetCommitRequestPartition::default()];
-        let topic =
-            OffsetCommitRequestTopic { name: Str::of(NAME), partitions, ..Default::default() };
-        let request = OffsetCommitRequest {
-            group_id: Str::of(NAME),
-            generation_id_or_member_epoch: -1,
-            topics: vec![topic],
-            ..Default::default()
-        };
+        let request = wire::commit_offsets(Str::of(NAME), Str::of(NAME), [(0, 0)]);
         let response: OffsetCommitResponse = self.ask(&request, 8)?;
         require(first(first(response.topics)?.partitions)?.error_code)
     }
@@ -381,13 +370,7 @@ impl Probe<'_> {
             }
         })?;
         let Some(offset) = offset.flatten() else { return Ok(()) };
-        let end = EndTxnRequest {
-            transactional_id: Str::of(NAME),
-            producer_id: producer.0,
-            producer_epoch: producer.1,
-            committed: true,
-            ..Default::default()
-        };
+        let end = wire::end_txn(Str::of(NAME), producer, true);
         let ended = self.operation("EndTxn", &needs, 0, |probe| {
             let code = probe.ask::<_, EndTxnResponse>(&end, 5)?.error_code;
             // The abort bumps the epoch by one, which EndTxn v5 takes for a retry of the producer.

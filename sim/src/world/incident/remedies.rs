@@ -28,10 +28,7 @@ use sordini_raft::consensus::Configuration;
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
-use sordini_wire::message::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-    OffsetCommitResponse,
-};
+use sordini_wire::message::offset_commit::OffsetCommitResponse;
 use sordini_wire::message::produce::ProduceResponse;
 use sordini_wire::primitive::{Str, Uuid};
 
@@ -270,13 +267,7 @@ impl World {
         }
         let Some((name, _)) = partitions.into_iter().next() else { return Ok(()) };
         self.find_group_coordinator(GROUP)?;
-        let partitions = vec![OffsetCommitRequestPartition::default()];
-        let request = OffsetCommitRequest {
-            group_id: Str::of(GROUP),
-            generation_id_or_member_epoch: -1,
-            topics: vec![OffsetCommitRequestTopic { name, partitions, ..Default::default() }],
-            ..Default::default()
-        };
+        let request = wire::commit_offsets(Str::of(GROUP), name, [(0, 0)]);
         let accept = |r: OffsetCommitResponse| match only(only(r.topics)?.partitions)?.error_code {
             // A workload's last request has deleted the topic.
             3 => Ok(()),
