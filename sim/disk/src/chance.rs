@@ -65,6 +65,11 @@ impl Chance {
 
     /// The stream of `who` for `purpose`.
     pub fn of(seed: u64, who: Entity, purpose: Purpose) -> Chance {
+        Chance::new(seed, Chance::stream(who, purpose))
+    }
+
+    /// The number of that stream.
+    pub const fn stream(who: Entity, purpose: Purpose) -> u64 {
         let (kind, index, sub) = match who {
             Entity::World => (1, 0, 0),
             Entity::Node(n) => (2, n, 0),
@@ -72,8 +77,8 @@ impl Chance {
             Entity::Fault(n) => (4, n, 0),
             Entity::Operation(client, n) => (5, client, n),
         };
-        let high = (kind << 28 | u64::from(index & 0xfff) << 16) | purpose as u64;
-        Chance::new(seed, high << 32 | u64::from(sub))
+        let high = (kind << 28 | ((index & 0xfff) as u64) << 16) | purpose as u64;
+        high << 32 | sub as u64
     }
 
     /// Any 64 bits.

@@ -96,9 +96,11 @@ impl<'a> Tasks<'a> {
     }
 
     pub(crate) fn finish(mut self, world: &mut World) -> Result<(), Failure> {
-        let end = world.now + PATIENCE;
+        let mut end = world.now + PATIENCE;
         while self.is_running() {
-            if world.now > end {
+            if world.now > end && world.add_requested_space()? {
+                end = world.now + PATIENCE;
+            } else if world.now > end {
                 let what = world.with_pair(|pair| format!("the operator awaits {}", pair.awaited));
                 return Err(Failure::new("mirror_live", what));
             }

@@ -1,12 +1,13 @@
 //! The keys `racks` and `disk_bytes` of a scenario, and the swarm's draw of steady load.
 //!
-//! Steady load is a dimension of ordinary runs ([`add`]). Random workloads and faults make the
-//! balancer's moves unpredictable, so some runs have it [`alone`], on up to nine nodes.
+//! Steady load is a dimension of ordinary runs. Random workloads and faults make the balancer's
+//! moves unpredictable, so each move is judged only in the runs that have none.
 
 use super::draft::{Draft, Keys, keys, own, set};
 use super::shape::Shape;
+use super::stream::Stream;
 use super::{BadInput, Params, placement};
-use crate::chance::{Chance, Entity, Purpose};
+use crate::chance::Chance;
 use toml::Table;
 
 /// The loads and faults that are drawn here, and not with the others.
@@ -20,9 +21,6 @@ pub(super) const OPERATORS: &[&str] = &["operator", "unclean"];
 pub(super) const AGAINST_ADMIN: &[&str] = &["configs", "features", "release"];
 /// These create topics with a single replica.
 pub(super) const AGAINST_LOSS: &[&str] = &["new_topics", "topics"];
-
-/// One seed in so many gets steady load alone.
-const ONE_IN: u64 = 20;
 
 /// Where the nodes of a cluster stand, and how large their disks are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,63 +47,53 @@ impl Machines {
 /// Longer than any run.
 const FOR_GOOD: &str = "300s";
 
-/// Each with the number of runs in 16 that have it.
-const DIMENSIONS: [(u64, placement::Dimension); 12] = [
-    (11, placement::racks),
-    (1, resizing),
-    (6, admin),
-    (8, |chance, draft, shape| outage(chance, draft, shape, 2)),
-    (2, |chance, draft, shape| outage(chance, draft, shape, shape.span_s)),
-    (3, sickness),
-    (12, restarts),
-    (4, clients),
-    (1, tiering),
-    (1, placement::disks),
-    (1, slow_copies),
-    (1, misleading),
+/// Each with the number of runs in 16 that have it: without random workloads, and with them. Those
+/// get most of these from other draws.
+const DIMENSIONS: [([u64; 2], placement::Dimension); 12] = [
+    ([11, 0], placement::racks),
+    ([1, 0], resizing),
+    ([6, 8], admin),
+    ([8, 0], |chance, draft, shape| outage(chance, draft, shape, 2)),
+    ([2, 10], |chance, draft, shape| outage(chance, draft, shape, shape.span_s)),
+    ([3, 6], sickness),
+    ([12, 0], restarts),
+    ([4, 0], clients),
+    ([1, 0], tiering),
+    ([1, 0], placement::disks),
+    ([1, 0], slow_copies),
+    ([1, 0], misleading),
 ];
 
 /// Sizes and speeds vary with these, so that no move can be predicted.
 const UNSTEADY: &[&str] =
     &["crash_loop", "disk_full", "disk_stuck", "moves", "sync_hangs", "tiering"];
 
-/// Adds steady load to some ordinary runs, with an operator and lasting faults for the balancer.
+/// Settings under which the steady producer's records are refused, vanish, or take more space.
+const UNSTEADY_KEYS: &[&str] = &[
+    "log.flush",
+    "log.retention.bytes",
+    "log.retention.ms",
+    "log.roll.ms",
+    "message.max.bytes",
+    "min.insync.replicas",
+];
+
+/// Adds steady load to some runs, with an operator and lasting faults for the balancer.
 pub(super) fn add(seed: u64, draft: &mut Draft, shape: &Shape) {
-    let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX - 14), Purpose::Scenario);
+    let chance = &mut Stream::SteadyLoad.of(seed);
     // Replicas can move only if there is a spare node.
     let is_drawn = shape.admits("skewed") && chance.odds(1, if shape.nodes > 3 { 6 } else { 18 });
-    if !is_drawn || !placement::may_balance(draft, shape) {
+    if !shape.has_workloads {
+        predictable(chance, draft, shape);
+    } else if !is_drawn || !placement::may_balance(draft, shape) {
         return;
-    }
-    if !draft.broker.contains_key("balance.interval.ms") {
+    } else if !draft.broker.contains_key("balance.interval.ms") {
         placement::balancing(chance, draft, shape);
     }
     traffic(chance, draft, shape);
-    if chance.odds(1, 2) && !draft.has(AGAINST_ADMIN) {
-        admin(chance, draft, shape);
-    }
-    if chance.odds(2, 3) {
-        outage(chance, draft, shape, shape.span_s);
-    }
-    if chance.odds(1, 3) {
-        let mend = *chance.pick(&[FOR_GOOD, "2500ms"]);
-        draft.fault("flapping", 1, (900, shape.span_s), mend, Table::new());
-    }
-}
-
-/// The scenario of a seed that gets steady load without the ordinary workloads and faults.
-pub(super) fn alone(seed: u64) -> Option<Draft> {
-    let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX - 1), Purpose::Scenario);
-    if !chance.odds(1, ONE_IN) || seed & super::tiering::ALWAYS_TIERED != 0 {
-        return None;
-    }
-    let nodes = *chance.pick(&[3, 4, 4, 4, 4, 5, 5, 5, 5, 5, 6, 6, 6, 6, 7, 9, 9]);
-    let shape = &Shape::small(nodes, *chance.pick(&[4, 7]));
-    let mut draft = settings(chance, shape);
-    traffic(chance, &mut draft, shape);
     for (of_sixteen, add) in DIMENSIONS {
-        if chance.odds(of_sixteen, 16) {
-            add(chance, &mut draft, shape);
+        if chance.odds(of_sixteen[usize::from(shape.has_workloads)], 16) {
+            add(chance, draft, shape);
         }
     }
     // Nor can they be while both the load and the nodes that can take it change.
@@ -114,37 +102,30 @@ pub(super) fn alone(seed: u64) -> Option<Draft> {
     if draft.has(UNSTEADY) || shifts && has_unfit_node {
         set!(draft.head, steady = false);
     }
-    // Every other fault may find nothing to harm.
-    draft.fault("net_delay", 1, (0, 1), "20ms..100ms", keys!(where = "node 0"));
-    Some(draft)
 }
 
-fn settings(chance: &mut Chance, shape: &Shape) -> Draft {
-    let span = format!("{}s", shape.span_s);
-    Draft {
-        head: keys!(span = span, cluster = true, nodes = shape.nodes, replicas = shape.replicas),
-        topics: vec![keys!(name = "t")],
-        storage: keys!(size = "tiny", cache_bytes_max = 65536, backlog_bytes_max = 262144)
-            .and(keys!(write_bytes_min = 8192, write_linger_ms = 300, retry_ms = 100))
-            .and(keys!(piece_bytes_max = 32768, sync_bytes_max = 65536)),
-        disk: keys!(reclaims = true),
-        limits: keys!(preferred_wait_ms = 300),
-        broker: keys!(
-            "balance.mode" = if chance.odds(1, 16) { "advise" } else { "repair" },
-            "balance.interval.ms" = 100,
-            "balance.node.timeout.ms" = chance.pick(&[1000, shape.span_s / 2 * 1000]),
-            "balance.cooldown.ms" = 2000,
-            "balance.window.ms" = chance.pick(&[3000, 5000]),
-            "balance.slow.sync.ms" = 5,
-            "broker.session.timeout.ms" = 500,
-            "replica.lag.time.max.ms" = 1000,
-            "group.initial.rebalance.delay.ms" = 0,
-            "group.min.session.timeout.ms" = 1,
-            "offsets.topic.num.partitions" = 1,
-            "transaction.state.log.num.partitions" = 1
-        ),
-        ..Draft::default()
-    }
+/// Overrides the drawn settings that the checks of each move depend on.
+fn predictable(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+    draft.storage = keys!(size = "tiny", cache_bytes_max = 65536, backlog_bytes_max = 262144)
+        .and(keys!(write_bytes_min = 8192, write_linger_ms = 300, retry_ms = 100))
+        .and(keys!(piece_bytes_max = 32768, sync_bytes_max = 65536));
+    set!(draft.limits, preferred_wait_ms = 300);
+    draft.broker.retain(|key, _| !UNSTEADY_KEYS.contains(&key));
+    set!(
+        draft.broker,
+        "balance.mode" = if chance.odds(1, 16) { "advise" } else { "repair" },
+        "balance.interval.ms" = 100,
+        "balance.node.timeout.ms" = chance.pick(&[1000, shape.span_s / 2 * 1000]),
+        "balance.cooldown.ms" = 2000,
+        "balance.window.ms" = chance.pick(&[3000, 5000]),
+        "balance.slow.sync.ms" = 5,
+        "broker.session.timeout.ms" = 500,
+        "replica.lag.time.max.ms" = 1000,
+        "offsets.topic.num.partitions" = 1,
+        "transaction.state.log.num.partitions" = 1
+    );
+    // Every other fault may find nothing to harm.
+    draft.fault("net_delay", 1, (0, 1), "20ms..100ms", keys!(where = "node 0"));
 }
 
 fn load(draft: &mut Draft, kind: &str, rate: &str, own: Table) {
@@ -158,11 +139,11 @@ pub(super) fn has_small_disks(draft: &Draft) -> bool {
 
 /// Hot partitions, records that nearly fill the disks, or just enough for syncs to be measured.
 fn traffic(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
-    // Beside other workloads, the traffic is lower, and disk sizes come from `placement::disks`.
-    let is_alone = draft.loads.is_empty();
+    // Beside a larger journal, the records that a run can afford would hardly count.
+    let can_fill = draft.storage.text("size") == Some("tiny");
     let (partitions, rate, own) = match chance.below(if shape.nodes > 6 { 1 } else { 7 }) {
         0..3 => (6, "40/s", keys!(traffic = 1000, round = "150ms", fill = 30_000)),
-        3 | 4 if is_alone => {
+        3 | 4 if can_fill => {
             let sizes = [600_000, 600_000, 600_000, 600_000, 670_000, 670_000, 670_000, 900_000];
             let sizes: Vec<u64> = (0..shape.nodes).map(|_| *chance.pick(&sizes)).collect();
             set!(draft.head, disk_bytes = sizes);
@@ -171,17 +152,19 @@ fn traffic(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
             if chance.odds(1, 4) {
                 set!(draft.broker, "balance.mode" = "full", "balance.min.bytes" = 10000);
             }
-            (shape.nodes, "100/s", keys!(traffic = 0, fill = 100_000 * shape.nodes))
+            let fill = 300_000 * shape.founders / shape.replicas;
+            (shape.nodes, "100/s", keys!(traffic = 0, fill = fill))
         }
         _ => {
             set!(draft.broker, "balance.mode" = "full", "balance.min.rate" = 1000);
             let (hot, heat) = (chance.pick(&[1, 2, 2, 3]), chance.pick(&[3, 5, 12]));
-            let bytes = if is_alone { 16000 } else { 6000 };
+            let bytes = if shape.has_workloads { 6000 } else { 16000 };
             let own = keys!(traffic = bytes, hot = hot, heat = heat, stride = shape.nodes)
                 .maybe("shift", *chance.pick(&[None, None, Some("700ms"), Some("2s")]));
             (2 * shape.nodes, "100/s", own.and(keys!(cycle = chance.pick(&[2, 16]))))
         }
     };
+    set!(draft.disk, reclaims = true);
     // A topic that a client creates automatically gets as many as the first.
     draft.topics.iter_mut().for_each(|topic| set!(topic, partitions = partitions));
     load(draft, "skewed", rate, own);
@@ -201,7 +184,7 @@ fn admin(chance: &mut Chance, draft: &mut Draft, _: &Shape) {
     let mut does = vec![if has_small_disks(draft) { "explain" } else { "reassign explain" }];
     let others = ["advise", "demote", "pause resume", "pin", "racks"];
     does.extend(others.into_iter().filter(|_| chance.odds(1, 4)));
-    if !draft.has(OPERATORS) {
+    if !draft.has(OPERATORS) && !draft.has(AGAINST_ADMIN) {
         load(draft, "balance_admin", "3/s", keys!(does = does.join(" ")));
     }
 }

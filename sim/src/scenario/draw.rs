@@ -13,8 +13,9 @@ use super::queues;
 use super::recycling;
 use super::replays;
 use super::shape::{DESTRUCTIVE, GARBLED_JOURNAL, Shape};
+use super::stream::Stream;
 use super::tiering;
-use crate::chance::{Chance, Entity, Purpose};
+use crate::chance::Chance;
 use crate::fault::target::Trigger;
 use crate::fault::{KINDS, PATIENT};
 use crate::load::LOADS;
@@ -34,14 +35,16 @@ pub(super) fn draft_of(seed: u64) -> Draft {
     draft
 }
 
-pub(super) fn ordinary(seed: u64) -> Draft {
-    super::balancing::alone(seed).unwrap_or_else(|| under_random_load(seed))
+/// The shape of a seed's ordinary run, its focus, and the stream from which the rest is drawn.
+pub(super) fn outline(seed: u64) -> (Shape, Option<&'static Focus>, Chance) {
+    let mut chance = Stream::Main.of(seed);
+    let mut shape = Shape::draw(seed, &mut chance);
+    let focus = shape.has_workloads.then(|| Focus::draw(&mut chance, &mut shape)).flatten();
+    (shape, focus, chance)
 }
 
-fn under_random_load(seed: u64) -> Draft {
-    let mut chance = Chance::of(seed, Entity::World, Purpose::Scenario);
-    let shape = &mut Shape::draw(seed, &mut chance);
-    let focus = Focus::draw(&mut chance, shape);
+pub(super) fn ordinary(seed: u64) -> Draft {
+    let (ref mut shape, focus, mut chance) = outline(seed);
     let Shape { nodes, founders, replicas, span_s, .. } = *shape;
     let mut draft = Draft { head: keys!(span = format!("{span_s}s")), ..Draft::default() };
     if let Some(tool) = super::Tool::draw(seed, shape) {
@@ -54,8 +57,8 @@ fn under_random_load(seed: u64) -> Draft {
     storage(&mut chance, &mut draft, shape);
     broker(&mut chance, &mut draft, shape);
     replication(&mut chance, &mut draft, shape);
-    // The timing of a focus suits the default pace.
-    if focus.is_none() {
+    // The timing of a focus suits the default pace, as do the checks of each move.
+    if focus.is_none() && shape.has_workloads {
         pace(&mut chance, &mut draft);
     }
     limits(&mut chance, &mut draft, shape);
@@ -75,41 +78,53 @@ fn under_random_load(seed: u64) -> Draft {
         super::reach::aim(seed, &mut draft);
         return draft;
     }
-    loads(&mut chance, &mut draft, shape);
+    if shape.has_workloads {
+        workloads(seed, &mut chance, &mut draft, shape);
+    }
+    super::balancing::add(seed, &mut draft, shape);
+    if shape.has_workloads {
+        super::misleading::draw(seed, &mut draft, shape);
+    }
+    draft
+}
+
+/// The random workloads and faults, and the features that come with them.
+fn workloads(seed: u64, chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+    loads(chance, draft, shape);
     if draft.broker.contains_key("message.max.bytes") {
         // Of those who write everything may be refused.
         draft.load("consume", keys!(rate = "5/s"));
     }
-    faults(&mut chance, &mut draft, shape);
+    faults(chance, draft, shape);
     if shape.is_cluster() {
-        failovers(&mut chance, &mut draft, shape);
+        failovers(chance, draft, shape);
     }
     if !shape.is_destructive && !shape.is_small && chance.odds(1, 4) {
-        sequels(&mut chance, &mut draft, span_s);
+        sequels(chance, draft, shape.span_s);
     }
     if shape.replicas > 1 && chance.odds(1, if shape.allows("bit_rot") { 4 } else { 12 }) {
-        cleanings(&mut chance, &mut draft, shape);
+        cleanings(chance, draft, shape);
     }
     if chance.odds(1, 6) {
-        upgrade(&mut chance, &mut draft, shape);
+        upgrade(chance, draft, shape);
     }
     if shape.nodes > 2 {
-        lasting(&mut chance, &mut draft, shape);
+        lasting(chance, draft, shape);
     }
-    features::draw(seed, &mut draft, shape);
-    file_system::draw(seed, &mut draft, shape);
-    queues::draw(seed, &mut draft, shape);
-    recycling::draw(seed, &mut draft, shape);
-    tiering::draw(seed, &mut draft, shape);
-    super::together::draw(seed, &mut draft, shape);
-    replays::draw(seed, &mut draft);
-    super::incidents::draw(seed, &mut draft, shape);
-    super::timeouts::draw(seed, &mut draft, shape);
-    super::reach::aim(seed, &mut draft);
-    super::placement::draw(seed, &mut draft, shape);
-    super::balancing::add(seed, &mut draft, shape);
-    super::misleading::draw(seed, &mut draft, shape);
-    draft
+    if !shape.is_cluster() {
+        scrubbing(&mut Stream::Scrubbing.of(seed), draft, shape);
+    }
+    features::draw(seed, draft, shape);
+    file_system::draw(seed, draft, shape);
+    queues::draw(seed, draft, shape);
+    recycling::draw(seed, draft, shape);
+    tiering::draw(seed, draft, shape);
+    super::together::draw(seed, draft, shape);
+    replays::draw(seed, draft);
+    super::incidents::draw(seed, draft, shape);
+    super::timeouts::draw(seed, draft, shape);
+    super::reach::aim(seed, draft);
+    super::placement::draw(seed, draft, shape);
 }
 
 /// The nodes start at feature level 1. Most are upgraded, some are rolled back for a while, and the
@@ -301,9 +316,7 @@ pub(super) fn replication(chance: &mut Chance, draft: &mut Draft, shape: &Shape)
         let class = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
         set!(draft.broker, "replica.selector.class" = class);
     }
-    if chance.odds(1, if shape.is_destructive { 2 } else { 10 }) {
-        set!(draft.broker, "log.scrub.interval.ms" = chance.pick(&[500, 5000]));
-    }
+    scrubbing(chance, draft, shape);
     if chance.odds(1, 2) {
         set!(draft.broker, "broker.session.timeout.ms" = 500);
     }
@@ -314,6 +327,12 @@ pub(super) fn replication(chance: &mut Chance, draft: &mut Draft, shape: &Shape)
         if chance.odds(1, 12) {
             set!(draft.broker, [key] = false);
         }
+    }
+}
+
+fn scrubbing(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
+    if chance.odds(1, if shape.is_destructive { 2 } else { 10 }) {
+        set!(draft.broker, "log.scrub.interval.ms" = chance.pick(&[500, 5000]));
     }
 }
 

@@ -4,7 +4,8 @@
 use super::draft::{Draft, Keys, keys, own};
 use super::draw::{load, permits};
 use super::shape::{GARBLED_JOURNAL, Shape};
-use crate::chance::{Chance, Entity, Purpose};
+use super::stream::Stream;
+use crate::chance::Chance;
 use crate::marks::MarkSet;
 use toml::Table;
 
@@ -29,7 +30,7 @@ fn add(chance: &mut Chance, draft: &mut Draft, shape: &Shape, kind: &str) {
 
 /// Adds all of it.
 pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
-    let chance = &mut Chance::of(seed, Entity::World, Purpose::Features);
+    let chance = &mut Stream::Features.of(seed);
     if chance.odds(1, 5) {
         add(chance, draft, shape, "pipelined");
     }
@@ -80,7 +81,7 @@ pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
     if chance.odds(1, 6) {
         add(chance, draft, shape, "mixed");
     }
-    moments(&mut Chance::of(seed, Entity::World, Purpose::Moments), draft, shape);
+    moments(&mut Stream::Moments.of(seed), draft, shape);
 }
 
 /// A group whose members outlive their coordinator: static ones, or those of both protocols.

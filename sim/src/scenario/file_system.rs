@@ -4,8 +4,8 @@
 
 use super::draft::{Draft, Keys, keys, own, set};
 use super::shape::Shape;
+use super::stream::Stream;
 use super::{BadInput, Params};
-use crate::chance::{Chance, Entity, Purpose};
 use crate::heap::Nanos;
 use crate::platter::{FileSystem, Quota};
 
@@ -49,7 +49,7 @@ impl FileSystems {
 /// A third of the runs get some of: names that ignore case, topic names at their limits, other
 /// programs' files, failing clean-ups, no inodes, a small disk, and a cloud volume.
 pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
-    let chance = &mut Chance::of(seed, Entity::World, Purpose::FileSystem);
+    let chance = &mut Stream::FileSystem.of(seed);
     if !chance.odds(1, 3) {
         return;
     }

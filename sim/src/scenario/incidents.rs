@@ -4,7 +4,8 @@
 
 use super::draft::{Draft, Keys, keys, set};
 use super::shape::Shape;
-use crate::chance::{Chance, Entity, Purpose};
+use super::stream::Stream;
+use crate::chance::Chance;
 use toml::Table;
 
 /// The reserve of a disk that fills up. Groups and compaction must work within it.
@@ -13,7 +14,7 @@ const RESERVE_BYTES: u64 = 1 << 20;
 const OPERATORS: &[&str] = &["access", "features", "operator", "unclean"];
 
 pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
-    let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX - 2), Purpose::Scenario);
+    let chance = &mut Stream::Incidents.of(seed);
     let is_possible = shape.is_small && !shape.is_destructive && !draft.has(OPERATORS);
     if !is_possible || !chance.odds(1, 3) {
         return;

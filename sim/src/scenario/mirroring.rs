@@ -6,11 +6,11 @@
 pub(crate) mod kafka;
 
 use super::draft::{Draft, Keys, keys, set};
-use super::draw::{failovers, faults, limits, ordinary, pace, replication, storage};
-use super::focus::Focus;
+use super::draw::{failovers, faults, limits, ordinary, outline, pace, replication, storage};
 use super::shape::Shape;
+use super::stream::Stream;
 use super::{BadInput, Params, Scenario};
-use crate::chance::{Chance, Entity, Purpose};
+use crate::chance::Chance;
 use std::sync::Arc;
 use toml::Table;
 
@@ -151,7 +151,7 @@ impl Scenario {
 
 /// The scenario of a seed that gets a mirror.
 pub(super) fn draw(seed: u64) -> Option<Draft> {
-    let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX - 2), Purpose::Scenario);
+    let chance = &mut Stream::Mirror.of(seed);
     if !chance.odds(1, ONE_IN) && seed & ALWAYS_MIRRORED == 0 {
         return None;
     }
@@ -176,11 +176,11 @@ pub(super) fn draw(seed: u64) -> Option<Draft> {
 
 /// The ordinary run of a seed and its span in seconds, if a mirror can be added to it.
 fn first(seed: u64) -> Option<(Draft, u64)> {
-    let chance = &mut Chance::of(seed, Entity::World, Purpose::Scenario);
-    let mut shape = Shape::draw(seed, chance);
+    let (shape, focus, _) = outline(seed);
     // A single node's damage cannot be repaired, and a focus needs its own timing.
     let loses_records = shape.is_destructive && !shape.is_cluster();
-    if !shape.is_small || loses_records || Focus::draw(chance, &mut shape).is_some() {
+    // A run without workloads is there to judge each move, which a migration's traffic prevents.
+    if !shape.is_small || loses_records || focus.is_some() || !shape.has_workloads {
         return None;
     }
     let mut draft = ordinary(seed);
@@ -193,10 +193,8 @@ fn first(seed: u64) -> Option<(Draft, u64)> {
     let has_few_replicas = draft.head.number("replicas").is_some_and(|count| count < 3);
     let is_excluded = draft.has(EXCLUDED_KINDS)
         || EXCLUDED_KEYS.iter().any(|key| draft.sets(key))
-        || super::balancing::has_small_disks(&draft)
         || has_few_replicas && draft.has_incident();
-    let span_s: u64 = draft.head.text("span")?.strip_suffix('s')?.parse().ok()?;
-    (!is_excluded).then_some((draft, span_s))
+    (!is_excluded).then_some((draft, shape.span_s))
 }
 
 /// Lets a whole migration fit a short run.

@@ -4,14 +4,15 @@
 
 use super::draft::{Draft, keys, own};
 use super::shape::Shape;
-use crate::chance::{Chance, Entity, Purpose};
+use super::stream::Stream;
+use crate::chance::Chance;
 use toml::Table;
 
 /// The faults that are drawn here, and not with the others.
 pub(super) const DRAWN_HERE: &[&str] = &["crash_loop", "disk_unmounted", "sync_hangs"];
 
 pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
-    let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX - 10), Purpose::Scenario);
+    let chance = &mut Stream::Misleading.of(seed);
     let repairs = draft.broker.contains_key("balance.interval.ms");
     let mend = |chance: &mut Chance| match shape.nodes > 2 && (repairs || chance.odds(1, 2)) {
         true => "100s..101s",

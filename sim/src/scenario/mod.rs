@@ -24,6 +24,7 @@ mod replays;
 mod restore;
 mod shape;
 mod sizes;
+mod stream;
 mod tiering;
 mod timeouts;
 mod together;

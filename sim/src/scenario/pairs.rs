@@ -80,11 +80,6 @@ const CONFLICTS: &[(&[&str], &[&str], &str)] = &[
         "the first has one broker, the second a cluster",
     ),
     (
-        &[ONE_NODE, "tool backup_data"],
-        &["scrubbing"],
-        "scrubbing is drawn for the repairs of clusters",
-    ),
-    (
         &["disk_unmounted"],
         &["operator"],
         "it may shrink the cluster before the second disk is lost",
@@ -316,6 +311,7 @@ fn topics(draft: &Draft) -> Vec<Vec<&'static str>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scenario::balancing::has_small_disks;
     use crate::scenario::draft::keys;
     use crate::scenario::mirroring::ALWAYS_MIRRORED;
     use crate::scenario::tiering::ALWAYS_TIERED;
@@ -344,6 +340,12 @@ mod tests {
         assert!(
             (0..5000).map(|seed| draft_of(seed | ALWAYS_MIRRORED | ALWAYS_TIERED)).any(has_all)
         );
+    }
+
+    #[test]
+    fn nearly_full_disks_meet_a_mirror_and_the_ordinary_workloads() {
+        let has_all = |draft: Draft| has_small_disks(&draft) && draft.has(&["transactions"]);
+        assert!((0..5000).map(|seed| draft_of(seed | ALWAYS_MIRRORED)).any(has_all));
     }
 
     #[test]

@@ -4,20 +4,22 @@
 
 use super::draft::{Draft, keys, own, set};
 use super::shape::Shape;
-use crate::chance::{Chance, Entity, Purpose};
+use super::stream::Stream;
+use crate::chance::Chance;
 
 const GIB: u64 = 1 << 30;
 
 /// What a dimension adds to a scenario.
 pub(super) type Dimension = fn(&mut Chance, &mut Draft, &Shape);
 
-const DIMENSIONS: [Dimension; 3] = [racks, disks, balancing];
+const DIMENSIONS: [(Stream, Dimension); 3] =
+    [(Stream::Racks, racks), (Stream::Disks, disks), (Stream::Timers, balancing)];
 
 pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
     // Replicas can move only if there is a spare node.
     let of_eight = if shape.nodes > 3 { 5 } else { 1 };
-    for (stream, add) in (u32::MAX - 13..).zip(DIMENSIONS) {
-        let chance = &mut Chance::of(seed, Entity::Fault(stream), Purpose::Scenario);
+    for (stream, add) in DIMENSIONS {
+        let chance = &mut stream.of(seed);
         if shape.is_cluster() && chance.odds(of_eight, 8) {
             add(chance, draft, shape);
         }

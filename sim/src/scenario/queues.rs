@@ -4,7 +4,8 @@
 
 use super::draft::{Draft, Keys, keys, own, set};
 use super::shape::Shape;
-use crate::chance::{Chance, Entity, Purpose};
+use super::stream::Stream;
+use crate::chance::Chance;
 use crate::ledger::incarnations::shared_name;
 use crate::load::{tables, unclean};
 use toml::Table;
@@ -23,7 +24,7 @@ pub(super) const MARKS: &[&str] = &[
 
 /// Adds all of it.
 pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
-    let chance = &mut Chance::of(seed, Entity::World, Purpose::Queues);
+    let chance = &mut Stream::Queues.of(seed);
     if chance.odds(1, 6) {
         share(chance, draft, shape);
     }

@@ -4,7 +4,7 @@
 
 use super::draft::{Draft, keys, set};
 use super::shape::Shape;
-use crate::chance::{Chance, Entity, Purpose};
+use super::stream::Stream;
 
 /// The marks that only runs with recycling reach.
 pub(super) const MARKS: &[&str] = &["SegmentRecycled", "RecycledFileCut"];
@@ -12,7 +12,7 @@ pub(super) const MARKS: &[&str] = &["SegmentRecycled", "RecycledFileCut"];
 /// Half of the runs recycle files of any size. In half of those that also have retention, a node
 /// goes down at the moment when it reuses or truncates a file.
 pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
-    let chance = &mut Chance::of(seed, Entity::World, Purpose::Recycling);
+    let chance = &mut Stream::Recycling.of(seed);
     if chance.odds(1, 2) {
         return;
     }

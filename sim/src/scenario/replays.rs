@@ -1,13 +1,13 @@
 //! The slow consumers that the swarm draws in tiered runs, from an RNG stream of their own.
 
 use super::draft::{Draft, Keys, keys, own, set};
-use crate::chance::{Chance, Entity, Purpose};
+use super::stream::Stream;
 
 /// The load that is drawn here, and not with the others.
 pub(super) const DRAWN_HERE: &[&str] = &["replay"];
 
 pub(super) fn draw(seed: u64, draft: &mut Draft) {
-    let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX), Purpose::Tiering);
+    let chance = &mut Stream::Replays.of(seed);
     // A tiny journal takes only batches that are too small to fill a link, and most runs have one.
     let can_fill_link = draft.storage.text("size") != Some("tiny");
     if draft.has(&["tiering"]) && (chance.odds(2, 3) || can_fill_link) {

@@ -1,5 +1,6 @@
 //! The shape of a swarm run, and the only table of what some runs leave out.
 
+use super::stream::Stream;
 use super::{balancing, file_system, misleading, tiering};
 use crate::chance::Chance;
 use crate::fault::FAULTS;
@@ -20,6 +21,9 @@ pub(super) struct Shape {
     pub span_s: u64,
     /// Few clients and faults: most bugs need no more, and such a run is far cheaper.
     pub is_small: bool,
+    /// Whether it has random workloads and faults. Without them it gets steady load, under which
+    /// each move of the balancer can be judged.
+    pub has_workloads: bool,
     /// Whether faults may destroy durable bytes.
     pub is_destructive: bool,
     /// Whether leader epochs start just below 2^31.
@@ -28,10 +32,20 @@ pub(super) struct Shape {
 
 impl Shape {
     pub fn draw(seed: u64, chance: &mut Chance) -> Shape {
+        let own = &mut Stream::Workloads.of(seed);
+        if own.odds(1, 20) && seed & tiering::ALWAYS_TIERED == 0 {
+            // Such runs are cheap enough for more nodes.
+            let nodes = *own.pick(&[3, 4, 4, 4, 4, 5, 5, 5, 5, 5, 6, 6, 6, 6, 7, 9, 9]);
+            return Shape { has_workloads: false, ..Shape::small(nodes, *own.pick(&[4, 7])) };
+        }
         let is_cluster = chance.odds(2, 3) || seed >= FIRST_CLUSTER;
         let nodes = if is_cluster { *chance.pick(&[2, 3, 3, 3, 3, 3, 3, 4, 4, 5]) } else { 1 };
         let founders = nodes - u64::from(nodes > 3 && chance.odds(1, 4));
         let replicas = if chance.odds(2, 3) { founders.min(3) } else { 1 + chance.below(founders) };
+        let own = &mut Stream::Founders.of(seed);
+        let founders =
+            if own.odds(1, 12) { founders.min(*own.pick(&[1, 1, 1, 2])) } else { founders };
+        let replicas = replicas.min(founders);
         // A long run costs as much as dozens of small ones, and clusters should get most CPU time.
         // Per CPU second, long runs find a third as many planted bugs; they get a tenth of it.
         let is_small = !chance.odds(1, if is_cluster { 150 } else { 12 });
@@ -52,6 +66,7 @@ impl Shape {
             replicas: nodes.min(3),
             span_s,
             is_small: true,
+            has_workloads: true,
             is_destructive: false,
             has_last_epochs: false,
         }

@@ -98,6 +98,7 @@ fn clusters_draw_every_load_fault_and_replication_factor() {
         assert!(drawn.iter().any(|scenario| scenario.text.contains(&line)), "{name}");
     }
     assert!((1..=5).all(|factor| drawn.iter().any(|scenario| scenario.replicas == factor)));
+    assert!((1..=5).all(|count| drawn.iter().any(|scenario| scenario.founders == count)));
 }
 
 #[test]

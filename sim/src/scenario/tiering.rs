@@ -4,7 +4,8 @@
 
 use super::draft::{Draft, Keys, keys, own, set};
 use super::shape::Shape;
-use crate::chance::{Chance, Entity, Purpose};
+use super::stream::Stream;
+use crate::chance::Chance;
 use crate::store::objects::Kind;
 use crate::world::store::Damage;
 use toml::Table;
@@ -28,7 +29,7 @@ pub(super) const MARKS: &[&str] =
 pub(super) const ALWAYS_TIERED: u64 = 1 << 59;
 
 pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
-    let chance = &mut Chance::of(seed, Entity::World, Purpose::Tiering);
+    let chance = &mut Stream::Tiering.of(seed);
     if !chance.odds(1, 4) && seed & ALWAYS_TIERED == 0 {
         return salvage(chance, draft, shape);
     }

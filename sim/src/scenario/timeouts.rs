@@ -6,7 +6,8 @@
 
 use super::draft::{Draft, Keys, keys, set};
 use super::shape::Shape;
-use crate::chance::{Chance, Entity, Purpose};
+use super::stream::Stream;
+use crate::chance::Chance;
 use toml::Table;
 
 /// The workloads that stand for applications. The others time out on purpose, or are tools.
@@ -51,7 +52,7 @@ fn members(chance: &mut Chance) -> [Table; 2] {
 }
 
 pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
-    let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX - 3), Purpose::Scenario);
+    let chance = &mut Stream::Timeouts.of(seed);
     if !chance.odds(1, 4) {
         return;
     }

@@ -6,7 +6,8 @@ use super::draft::{Draft, Keys, keys, own, set};
 use super::draw::load;
 use super::queues;
 use super::shape::Shape;
-use crate::chance::{Chance, Entity, Purpose};
+use super::stream::Stream;
+use crate::chance::Chance;
 use crate::load::{LOADS, tables};
 
 /// The rarest workloads and faults, each with the workload that it needs.
@@ -35,7 +36,7 @@ const RARE: &[(&str, &str)] = &[
 ];
 
 pub(super) fn draw(seed: u64, draft: &mut Draft, shape: &Shape) {
-    let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX), Purpose::Features);
+    let chance = &mut Stream::Together.of(seed);
     if chance.odds(1, 12) {
         expiring_table(chance, draft, shape);
     }

@@ -1,8 +1,8 @@
 //! The key `tool`: the backup, restore or import that follows a run's safety phase.
 
 use super::shape::Shape;
+use super::stream::Stream;
 use super::{BadInput, Params};
-use crate::chance::{Chance, Entity, Purpose};
 
 /// The swarm gives one run in so many a tool.
 const ONE_IN: u64 = 5;
@@ -50,7 +50,7 @@ impl Tool {
     /// The key's value for a swarm seed, if any. The tools' phase injects damage of its own, and
     /// must know all that there is.
     pub(super) fn draw(seed: u64, shape: &Shape) -> Option<&'static str> {
-        let mut chance = Chance::of(seed, Entity::Fault(u32::MAX), Purpose::Scenario);
+        let mut chance = Stream::Tool.of(seed);
         if shape.is_destructive || !chance.odds(1, ONE_IN) {
             return None;
         }

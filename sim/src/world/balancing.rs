@@ -246,7 +246,13 @@ impl World {
             require(only(response.responses)?.error_code)
         })?;
         self.pause(REACTION)?;
-        self.run_until(PATIENCE, CONVERGED, "the end of all moves", World::is_converged)
+        loop {
+            let end = self.run_until(PATIENCE, CONVERGED, "the end of moves", World::is_converged);
+            let is_stalled = end.as_ref().is_err_and(|failure| failure.check == CONVERGED);
+            if !is_stalled || !self.add_requested_space()? {
+                return end;
+            }
+        }
     }
 
     /// Whether every log keeps a quorum without these nodes and those that are away, in each

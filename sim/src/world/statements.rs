@@ -303,7 +303,7 @@ impl World {
 
     /// Doubles each small disk that is full, if `cluster check` names its node. That no placement
     /// would have avoided this is a matter for `repair_explained`. Returns whether one has grown.
-    pub(super) fn add_requested_space(&mut self) -> Result<bool, Failure> {
+    pub(crate) fn add_requested_space(&mut self) -> Result<bool, Failure> {
         let (end, mut has_grown) = (self.now + 10 * SECOND, false);
         loop {
             let full = self.exhausted_disks();

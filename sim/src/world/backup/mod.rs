@@ -223,7 +223,7 @@ impl Trial<'_> {
         self.world(|world| {
             world.clients.iter_mut().for_each(|client| client.making = false);
             let within = world.scenario.checks.converged_within;
-            world.converge(within)?;
+            world.converge_with_operator(within)?;
             world.lively = false;
             world.run_until(PATIENCE, "liveness", "the catch-up of all replicas", World::is_level)
         })
