@@ -254,6 +254,14 @@ pub struct MutantsArgs {
     /// End a search after so many seeds that reach its mutant
     #[arg(long, value_name = "N")]
     reruns: Option<u64>,
+    /// Fail only if less than this share of the searches finds its mutant. Each scenario must
+    /// still find its own
+    #[arg(long, value_name = "PERCENT", default_value_t = 100)]
+    #[arg(value_parser = clap::value_parser!(u8).range(..=100))]
+    min_found: u8,
+    /// Number of mutants that are tried in parallel
+    #[arg(long, default_value_t = 1, value_parser = jobs)]
+    jobs: usize,
     /// Keep the runs without a mutant in this file, and reuse those of the same build
     #[arg(long, value_name = "FILE")]
     baseline: Option<PathBuf>,
@@ -476,6 +484,7 @@ const MUTANTS_EXAMPLES: &str = "\
 Examples:
   sordini sim mutants S01 --scripts
   sordini sim mutants --bases 5 --time 120s
+  sordini sim mutants --bases 1 --seeds 0..400 --reruns 10 --time 1h --min-found 30 --jobs 2
   sordini sim mutants X01 --bases 1 --seeds 0..1500 --time 1h --baseline runs.jsonl";
 
 #[cfg(test)]

@@ -1,13 +1,13 @@
-//! `sordini sim mutants`: how good the simulator is. Which check finds each known bug, with how many seeds, how soon.
+//! `sordini sim mutants`: which check finds each planted bug, and how soon.
 //!
-//! A mutant must be killed twice: by the scenario that was written for it, which holds without it; and by the swarm, from
-//! several first seeds. A seed that fails without the mutant too kills nothing, and is told. A process has one active
-//! mutant at a time, and one core hunts: times are those that this core worked, whatever else the machine did.
+//! Each mutant's own scenario must fail with it, and pass without it. The swarm then searches for
+//! it from several first seeds, and `--min-found` says how many of all searches must succeed. A
+//! seed that also fails without the mutant is reported, and does not count. Times are CPU times.
 
 mod baseline;
 
 use super::hunt::{Run, hunt};
-use super::{MutantsArgs, SWARM, Verdict, evidence, scenario};
+use super::{MutantsArgs, SWARM, Seeds, Verdict, evidence, scenario};
 use crate::output::{print_or_stop as print, table};
 use anyhow::{Context, Result, ensure};
 use baseline::Baseline;
@@ -15,6 +15,7 @@ use sordini_mutant::{MUTANTS, Mutant, NONDETERMINISM};
 use sordini_sim::progress::NO_HANG;
 use std::fmt::Write;
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 /// How far apart the seeds of two bases are.
@@ -52,27 +53,60 @@ pub fn run(args: &MutantsArgs) -> Result<Verdict> {
             && !m.is_only_costly()
             && (args.ids.is_empty() || args.ids.iter().any(|id| id == m.id))
     };
-    let mut baseline =
-        args.baseline.as_deref().map(Baseline::open).transpose()?.unwrap_or_default();
-    let mut rows = Vec::new();
-    for mutant in MUTANTS.iter().filter(wanted) {
-        let script = if args.swarm { None } else { Some(script(args, mutant)?) };
-        let bases = if args.scripts { 0 } else { args.bases };
-        let swarm = (0..bases)
-            .map(|base| swarm(args, mutant.id, base, &mut baseline))
-            .collect::<Result<_>>()?;
-        let row = Row { mutant, script, swarm };
-        print(&format!("{}\n", row.cells().join("  ")))?;
-        rows.push(row);
-    }
+    let rows = rows(args, &MUTANTS.iter().filter(wanted).collect::<Vec<_>>())?;
     let cells: Vec<Vec<String>> = rows.iter().map(Row::cells).collect();
     let heads = ["MUTANT", "SCRIPT", "SEEDS", "SECONDS", "CHECKS", "CHANGE"];
-    print(&format!("\n{}{}", table(&heads, &cells), summary(&rows)))?;
+    print(&format!("\n{}{}", table(&heads, &cells), summary(&rows, args.min_found)))?;
     if let Some(file) = &args.evidence {
         std::fs::write(file, page(args, &rows))
             .with_context(|| format!("cannot write {}", file.display()))?;
     }
-    Ok(if rows.iter().all(Row::is_killed) { Verdict::Held } else { Verdict::Failed })
+    Ok(if passes(&rows, args.min_found) { Verdict::Held } else { Verdict::Failed })
+}
+
+/// Tries the mutants on `--jobs` threads, and returns their rows in the given order.
+fn rows(args: &MutantsArgs, mutants: &[&'static Mutant]) -> Result<Vec<Row>> {
+    let baseline = args.baseline.as_deref().map(Baseline::open).transpose()?.unwrap_or_default();
+    let next = AtomicUsize::new(0);
+    let work = || {
+        let taken = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+        let rows = taken.map_while(|n| {
+            mutants.get(n).map(|mutant| row(args, mutant, &baseline).map(|row| (n, row)))
+        });
+        // After an error, the other threads take no further mutant.
+        let stop = |_: &_| next.store(mutants.len(), Ordering::Relaxed);
+        rows.collect::<Result<Vec<_>>>().inspect_err(stop)
+    };
+    let shares = std::thread::scope(|scope| {
+        let jobs = args.jobs.min(mutants.len());
+        let threads: Vec<_> = (0..jobs).map(|_| scope.spawn(work)).collect();
+        threads.into_iter().map(|t| t.join().expect("no panic")).collect::<Result<Vec<_>>>()
+    })?;
+    let mut rows: Vec<(usize, Row)> = shares.into_iter().flatten().collect();
+    rows.sort_by_key(|(n, _)| *n);
+    Ok(rows.into_iter().map(|(_, row)| row).collect())
+}
+
+fn row(args: &MutantsArgs, mutant: &'static Mutant, baseline: &Baseline) -> Result<Row> {
+    let script = if args.swarm { None } else { Some(script(args, mutant)?) };
+    let bases = if args.scripts { 0 } else { args.bases };
+    let swarm =
+        (0..bases).map(|base| swarm(args, mutant.id, base, baseline)).collect::<Result<_>>()?;
+    let row = Row { mutant, script, swarm };
+    print(&format!("{}\n", row.cells().join("  ")))?;
+    Ok(row)
+}
+
+/// The swarm's searches that found their mutant, and all of them.
+fn searches(rows: &[Row]) -> (usize, usize) {
+    let all = || rows.iter().flat_map(|row| &row.swarm);
+    (all().flatten().count(), all().count())
+}
+
+/// Whether each scenario, and at least `min_found` percent of the searches, found their mutant.
+fn passes(rows: &[Row], min_found: u8) -> bool {
+    let (found, all) = searches(rows);
+    !rows.iter().any(Row::has_failed_script) && 100 * found >= usize::from(min_found) * all
 }
 
 /// Its own scenario with the mutant and without.
@@ -88,12 +122,7 @@ fn script(args: &MutantsArgs, mutant: &Mutant) -> Result<Result<(String, Run), S
 
 /// The first failing seed of a swarm from `base` on. Seeds that do not reach the mutant are not
 /// rerun, but count with the time of their baseline.
-fn swarm(
-    args: &MutantsArgs,
-    id: &str,
-    base: u64,
-    baseline: &mut Baseline,
-) -> Result<Option<Found>> {
+fn swarm(args: &MutantsArgs, id: &str, base: u64, baseline: &Baseline) -> Result<Option<Found>> {
     let [from, to] = [args.seeds.from, args.seeds.to].map(|seed| seed + base * BASES_APART);
     let (mut seeds, mut reruns, mut changed, mut after) = (0, 0, 0, Duration::ZERO);
     for seed in from..to {
@@ -122,8 +151,12 @@ fn swarm(
 }
 
 impl Row {
+    fn has_failed_script(&self) -> bool {
+        matches!(self.script, Some(Err(_)))
+    }
+
     fn is_killed(&self) -> bool {
-        !matches!(self.script, Some(Err(_))) && self.swarm.iter().all(Option::is_some)
+        !self.has_failed_script() && self.swarm.iter().all(Option::is_some)
     }
 
     /// One cell for each base.
@@ -160,7 +193,7 @@ impl Row {
 }
 
 /// How many survived, and how many hunts were quick.
-fn summary(rows: &[Row]) -> String {
+fn summary(rows: &[Row], min_found: u8) -> String {
     let survived: Vec<&str> =
         rows.iter().filter(|row| !row.is_killed()).map(|row| row.mutant.id).collect();
     let mut out = match &survived[..] {
@@ -175,23 +208,28 @@ fn summary(rows: &[Row]) -> String {
     if !hunts.is_empty() {
         let (all, s) = (hunts.len(), QUICK.as_secs());
         let _ = writeln!(out, "{quick} of {all} swarm searches finished within {s} s on one core");
+        let (found, _) = searches(rows);
+        let percent = 100 * found / all;
+        let _ = writeln!(out, "{found} found their mutant ({percent} %); {min_found} % must");
     }
     out
 }
 
 /// Everything as a page that can be kept.
 fn page(args: &MutantsArgs, rows: &[Row]) -> String {
-    let (bases, seconds) = (args.bases, args.time.as_secs());
+    let (bases, seconds, Seeds { from, to }) = (args.bases, args.time.as_secs(), args.seeds);
+    let reruns = args.reruns.map_or(String::new(), |reruns| format!(" --reruns {reruns}"));
     let mut out = format!(
         "# Planted bugs that the simulator must find\n\nWritten by `cargo run --release \
-         --features mutants -- sim mutants --bases {bases} --time {seconds}s --evidence \
-         FILE`.\nSources: {}. Each mutant is one small change (`core/mutant/src/table.rs`). Its \
+         --features mutants -- sim mutants --bases {bases} --time {seconds}s \
+         --seeds {from}..{to}{reruns} --evidence FILE`.\n\
+         Sources: {}. Each mutant is one small change (`core/mutant/src/table.rs`). Its \
          own scenario\n(`scenarios/mutants`) passes without it; the table shows the failed check, \
          events and time with it.\nThe swarm searches from {bases} first seeds, {BASES_APART} \
          apart; the table shows the seeds and single-core seconds needed.\nA seed that also fails \
          without a mutant does not count.\n\n{}\n",
         evidence::commit(),
-        summary(rows)
+        summary(rows, args.min_found)
     );
     let heads = (1..=bases).map(|n| format!(" base {n} |")).collect::<String>();
     let lines = "---|".repeat(bases as usize);
