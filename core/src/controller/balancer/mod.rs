@@ -37,9 +37,6 @@ use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Mono, Now, Offset};
 use watch::Watch;
 
-/// A node whose journal sync takes so long stores nothing, µs.
-const HUNG_SYNC_US: u64 = 5_000_000;
-
 /// See the module.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Balancer {
@@ -116,11 +113,9 @@ impl View<'_> {
             return None;
         }
         let can_store = |node: NodeId| {
-            let (seen, report) = (watch.of(node), self.balancer.term.reports.of(node));
-            // A node that is also full or stopping has that condition instead of `Stalled`.
-            let is_hung = report.is_some_and(|report| report.node.sync_us >= HUNG_SYNC_US);
+            let seen = watch.of(node);
             seen.is_up
-                && !is_hung
+                && !self.balancer.term.reports.is_hung(node)
                 && !matches!(seen.condition, Some(Condition::Stalled | Condition::Lagging))
                 && self.metadata.has_replica(partition, node)
         };
@@ -171,7 +166,8 @@ impl Controller {
         ctx: &mut TurnContext<'_>,
     ) {
         let (Some(committed), now) = (replicas.load.config(), ctx.now) else { return };
-        self.balancer.watch.observe(replicas, local, peers, &committed, now.mono);
+        let Balancer { watch, term, .. } = &mut self.balancer;
+        watch.observe(replicas, local, peers, &term.reports, &committed, now.mono);
         if !self.is_balancing(replicas) {
             return;
         }

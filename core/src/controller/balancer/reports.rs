@@ -16,6 +16,8 @@ use sordini_log::{LogId, Mono};
 use sordini_mutant::mutant;
 use std::sync::Arc;
 
+/// A node whose journal sync takes so long stores nothing, µs.
+const HUNG_SYNC_US: u64 = 5_000_000;
 /// When a missing report is requested again.
 const RETRY: Backoff = Backoff::new(300, 1000).with_growth(150);
 /// Plans wait so long for a node that is up and has not reported, ms.
@@ -143,6 +145,11 @@ pub(super) struct Reports {
 impl Reports {
     pub fn of(&self, node: NodeId) -> Option<&Report> {
         self.nodes.get(&node)
+    }
+
+    /// A node that is also full or stopping has that condition instead of `Stalled`.
+    pub fn is_hung(&self, node: NodeId) -> bool {
+        self.of(node).is_some_and(|report| report.node.sync_us >= HUNG_SYNC_US)
     }
 
     pub fn disk(&self, node: NodeId) -> Option<Disk> {

@@ -3,6 +3,7 @@
 use super::Balancer;
 use super::absence::{Absence, Service};
 use super::census::{Census, Count};
+use super::reports::Reports;
 use crate::base::Condition;
 use crate::base::episodes::Episodes;
 use crate::config::balance::BalanceConfig;
@@ -46,12 +47,13 @@ impl Seen {
         self.healthy_since.is_some_and(|since| now.ms_since(since) >= ms)
     }
 
-    fn service(&self, count: Count, is_lost: bool) -> Service {
+    fn service(&self, count: Count, is_lost: bool, is_hung: bool) -> Service {
         // Moving some replicas of a lost node away must not make it look recovered.
         let tolerated = if is_lost { 0 } else { count.voters / 2 };
         match self.condition {
             _ if !self.is_up => Service::Down,
             Some(Condition::Stalled) => mutant!(Z10, Service::Stalled, Service::InSync),
+            Some(Condition::DiskFull) if is_hung => Service::Stalled,
             // The goal of disk space relieves it, with fewer copies.
             Some(Condition::DiskFull) => Service::InSync,
             Some(Condition::Lagging) => Service::Behind,
@@ -91,6 +93,7 @@ impl Watch {
         replicas: &Replicas,
         local: &Local,
         peers: &Peers,
+        reports: &Reports,
         config: &BalanceConfig,
         now: Mono,
     ) {
@@ -123,7 +126,7 @@ impl Watch {
             let is_healthy = seen.condition == Some(Condition::Healthy);
             seen.healthy_since = is_healthy.then_some(seen.healthy_since.unwrap_or(now));
             let is_lost = replicas.metadata.balance().is_lost(node);
-            let service = seen.service(self.census.of(node), is_lost);
+            let service = seen.service(self.census.of(node), is_lost, reports.is_hung(node));
             seen.absence.advance(service, watched_ms, config.absence_ms(), config.cooldown_ms);
         }
     }
@@ -133,5 +136,18 @@ impl Balancer {
     /// Whether a node serves clients, as of the last tick.
     pub(in crate::controller) fn is_serving(&self, node: NodeId) -> bool {
         self.watch.of(node).healthy_since.is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_disk_is_out_of_service_only_while_it_hangs() {
+        let seen = Seen { is_up: true, condition: Some(Condition::DiskFull), ..Seen::default() };
+        let count = Count { voters: 4, out_of_sync: 4 };
+        assert_eq!(seen.service(count, false, false), Service::InSync);
+        assert_eq!(seen.service(count, false, true), Service::Stalled);
     }
 }
