@@ -1,14 +1,15 @@
 //! A scenario that names the check `heals` states that self-repair can finish within its span.
 //!
 //! By then, the first topic has left the lost nodes and uses all others, and no disk is above its
-//! limit. Only a move that `cluster balance explain` reports as standing still is excused.
+//! limit. A move is excused only if `cluster balance explain` reports it as standing still, and
+//! its target or a majority of its replicas truly does not work.
 
 use super::HEALS;
 use super::layout::{Layout, Machine, Placed};
 use super::timeline::State;
 use crate::failure::Failure;
 use crate::world::World;
-use sordini_core::base::balance::{Blocked, Obstacle};
+use sordini_core::base::balance::Blocked;
 
 impl World {
     pub(super) fn judge_deadline(&mut self) -> Result<(), Failure> {
@@ -35,10 +36,9 @@ impl World {
         let own = || layout.partitions.iter().filter(|p| p.name.starts_with(&prefix));
         let is_lost = |id: &u32| layout.nodes.get(id).is_some_and(|node| node.is_lost);
         let is_short = |p: &&Placed| p.replicas.iter().any(is_lost);
-        let short = Vec::from_iter(own().filter(is_short).map(|p| &p.name));
-        let stalls = [Obstacle::Stalled, Obstacle::Corrupt, Obstacle::NoQuorum];
-        let stalled = blocked.iter().filter(|one| stalls.contains(&one.obstacle));
-        let stalled: u64 = stalled.map(|one| one.count).sum();
+        let short = Vec::from_iter(own().filter(is_short));
+        let stalled = self.truly_stalled(layout, &short, blocked);
+        let short = Vec::from_iter(short.iter().map(|p| &p.name));
         let up = || layout.nodes.values().filter(|node| node.state != State::Down);
         let is_full = |node: &&Machine| node.fill_with(0) > layout.settings.disk_percent;
         let is_idle = |node: &&Machine| own().all(|p| !p.replicas.contains(&node.id));

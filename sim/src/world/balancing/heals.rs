@@ -12,7 +12,19 @@ use sordini_core::base::balance::{Blocked, Goal, Obstacle};
 use sordini_core::metadata::NodeId;
 use sordini_log::{LogId, Room};
 
+fn has_majority(one: &Placed, counts: impl Fn(u32) -> bool) -> bool {
+    2 * one.replicas.iter().filter(|id| counts(**id)).count() > one.replicas.len()
+}
+
+fn count(blocked: &[Blocked], obstacles: &[Obstacle]) -> u64 {
+    blocked.iter().filter(|one| obstacles.contains(&one.obstacle)).map(|one| one.count).sum()
+}
+
 impl Layout {
+    fn runs(&self, id: u32) -> bool {
+        self.nodes.get(&id).is_some_and(|node| node.state != State::Down)
+    }
+
     /// Whether a node could take a replica from another, without crowding a rack.
     fn keeps_racks(&self, partition: &Placed, from: u32, to: u32) -> bool {
         let rack = |id: u32| self.nodes.get(&id).map(|node| &node.rack);
@@ -52,7 +64,7 @@ impl Layout {
 impl World {
     /// Describes the possible repairs, if they outnumber those with an obstacle of their own.
     pub(super) fn possible_repair(&self, blocked: &[Blocked]) -> Option<String> {
-        use Obstacle::{Corrupt, NoQuorum, Outrun, Pinned, Stalled};
+        use Obstacle::{Outrun, Pinned};
         let (layout, mut offloaded) = (self.layout()?, self.layout()?);
         for node in offloaded.nodes.values_mut() {
             node.used = node.used.saturating_sub(self.uploaded_bytes(node.id));
@@ -64,30 +76,31 @@ impl World {
         let has_bytes = |one: &Placed| {
             one.leader.is_some_and(|id| self.nodes[id as usize].bytes_of(one.log) > 0)
         };
-        let has_majority = |one: &Placed, counts: &dyn Fn(u32) -> bool| {
-            2 * one.replicas.iter().filter(|id| counts(**id)).count() > one.replicas.len()
-        };
         // Without a running majority, the leader is about to step down.
-        let runs = |id: u32| layout.nodes.get(&id).is_some_and(|node| node.state != State::Down);
         let possible = led
-            .filter(|one| has_majority(one, &runs))
+            .filter(|one| has_majority(one, |id| layout.runs(id)))
             .filter(|one| has_bytes(one) && layout.can_relieve(one) || offloaded.can_replace(one));
         let possible = Vec::from_iter(possible);
-        let count = |obstacles: &[Obstacle]| -> u64 {
-            blocked.iter().filter(|b| obstacles.contains(&b.obstacle)).map(|b| b.count).sum()
-        };
-        // Between working nodes, no copy may stand still.
-        let stuck = possible.iter().filter(|one| self.has_broken_target(one.log)).count() as u64;
-        // Nor may a move wait for a majority that works.
-        let works = |id: u32| runs(id) && is_source(id);
-        let waits = |one: &Placed| !has_majority(one, &works) || self.has_broken_target(one.log);
-        let waiting = possible.iter().filter(|one| waits(one)).count() as u64;
-        let explained = count(&[Corrupt, Outrun, Pinned])
-            + count(&[Stalled]).min(stuck)
-            + count(&[NoQuorum]).min(waiting);
+        let explained =
+            count(blocked, &[Outrun, Pinned]) + self.truly_stalled(&layout, &possible, blocked);
         let names = Vec::from_iter(possible.iter().map(|partition| &partition.name));
         (names.len() as u64 > explained)
             .then(|| format!("{names:?} could leave a lost node or a full disk"))
+    }
+
+    /// How many of these partitions are reported as standing still, and have a cause for it.
+    pub(super) fn truly_stalled(&self, layout: &Layout, all: &[&Placed], said: &[Blocked]) -> u64 {
+        let works = |id: u32| layout.runs(id) && self.can_work(&self.nodes[id as usize]);
+        // Between working nodes, no copy may stand still.
+        let stands =
+            |one: &Placed| !one.leader.is_some_and(works) || self.has_broken_target(one.log);
+        let stuck = all.iter().filter(|one| stands(one)).count() as u64;
+        // Nor may a move wait for a majority that works.
+        let waits = |one: &Placed| !has_majority(one, works) || self.has_broken_target(one.log);
+        let waiting = all.iter().filter(|one| waits(one)).count() as u64;
+        count(said, &[Obstacle::Corrupt])
+            + count(said, &[Obstacle::Stalled]).min(stuck)
+            + count(said, &[Obstacle::NoQuorum]).min(waiting)
     }
 
     /// Whether a partition is being moved to a node that cannot take records.
