@@ -113,7 +113,11 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
     let span = world.scenario.span;
     let until = watch.until.unwrap_or(Nanos::MAX);
     let mut report_at = Some(world.damage_report_at());
+    let mut inquiry_at = world.inquiry_at();
     while world.next().is_some_and(|(at, _)| at <= span.min(until)) {
+        if inquiry_at.take_if(|at| *at <= world.now).is_some() {
+            world.inquire()?;
+        }
         if report_at.take_if(|at| *at <= world.now).is_some() {
             world.check_damage_report()?;
         }
@@ -139,6 +143,7 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
 }
 
 fn check_under_faults(world: &mut World) -> Result<(), Failure> {
+    world.audit_recordings()?;
     world.await_balance()?;
     world.check_availability()?;
     world.check_incidents()?;

@@ -133,6 +133,9 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
         "inspection_true",
         "`check` finds no damage on an intact disk, and paged metrics are complete",
     ),
+    (AGREE, "invalid requests get Kafka's error and change nothing; filters and versions agree"),
+    (DUMPS, "`dump` shows the batches of an intact file, and a flipped bit"),
+    (RECORDINGS, "a recording of a process replays to the same effects, and has no secrets"),
     ("levels_kept", "a node is sent and stores nothing above its feature level"),
     ("stops_in_turn", "the stop lease has one holder, who leaves every log a working majority"),
     ("kafka_loads", "Kafka's rules for loading groups accept every record in __consumer_offsets"),
@@ -220,6 +223,15 @@ pub const REPLAYS: &str = "replays_advance";
 /// The check of replaced replicas.
 pub const HEALS: &str = "heals";
 
+/// The check of invalid requests, filters and old versions.
+pub const AGREE: &str = "responses_agree";
+/// The check of `sordini dump`.
+pub const DUMPS: &str = "dumps_true";
+/// The check of `--record`.
+pub const RECORDINGS: &str = "recordings_replay";
+/// These run only in scenarios that name them.
+const OPTIONAL: [&str; 3] = [AGREE, DUMPS, RECORDINGS];
+
 /// Which checks a scenario wants.
 #[derive(Clone, Debug)]
 pub struct Wanted {
@@ -233,6 +245,8 @@ pub struct Wanted {
     pub always_has_calm_fork: bool,
     /// Whether self-repair must be complete when the span ends.
     pub heals_in_span: bool,
+    /// Those of [`OPTIONAL`] that it names.
+    optional: Vec<String>,
 }
 
 impl Default for Wanted {
@@ -244,11 +258,17 @@ impl Default for Wanted {
             available_within: 20 * SECOND,
             always_has_calm_fork: false,
             heals_in_span: false,
+            optional: Vec::new(),
         }
     }
 }
 
 impl Wanted {
+    /// Whether the scenario names this optional check.
+    pub(crate) fn is_named(&self, check: &str) -> bool {
+        self.optional.iter().any(|name| name == check)
+    }
+
     /// Reads the `[[check]]`s of a scenario. Unless they name rows of [`CHECKS`], all of those run.
     pub fn read(root: &Params<'_>) -> Result<Wanted, BadInput> {
         let mut wanted = Wanted::default();
@@ -265,11 +285,12 @@ impl Wanted {
                 wanted.always_has_calm_fork = true;
             } else if kind == HEALS {
                 wanted.heals_in_span = true;
+            } else if OPTIONAL.contains(&&*kind) {
+                wanted.optional.push(kind);
             } else {
                 let found = CHECKS.iter().position(|c| c.name == kind);
-                let names =
-                    CHECKS.iter().map(|c| c.name).chain([CONVERGED, AVAILABLE, ADVANCES, HEALS]);
-                let names: Vec<&str> = names.collect();
+                let others = [CONVERGED, AVAILABLE, ADVANCES, HEALS].into_iter().chain(OPTIONAL);
+                let names: Vec<&str> = CHECKS.iter().map(|c| c.name).chain(others).collect();
                 chosen[found.ok_or_else(|| params.wrong_choice("kind", &names))?] = true;
             }
             params.finish()?;
@@ -288,7 +309,8 @@ pub fn idle(looks: &AllLooks, only_clusters: bool) -> Vec<&'static str> {
     let inline = ["answered_in_time", "disk_remembers", AVAILABLE, ELECTIONS, METADATA_TRUE];
     let inline =
         inline.into_iter().chain([RESTORED, COPIES, QUORUMS, INDEXES, REPORTED, TIERS, KEPT]);
-    let names = CHECKS.iter().map(|check| check.name).chain(inline).chain([ADVANCES, REMEDIED]);
+    let names = CHECKS.iter().map(|check| check.name).chain(inline);
+    let names = names.chain([ADVANCES, REMEDIED]).chain(OPTIONAL);
     let is_idle = |name| looks.get(name).is_none_or(|looks: &Looks| looks.judged == 0);
     names.filter(|name| !is_excluded(*name) && is_idle(*name)).collect()
 }

@@ -5,7 +5,8 @@
 //! anything of its records. What he may do, the `rights` load changes; what he was not allowed at
 //! any moment since he asked, he must not be given.
 //!
-//! It has no parameters.
+//! With `mapped`, his certificates have several subjects, from which
+//! `ssl.principal.mapping.rules` must derive his name. Then he must also get what he is allowed.
 
 use super::rights::{MALLORY, RIGHT};
 use super::single::Single;
@@ -30,7 +31,7 @@ use std::sync::Arc;
 pub const ROW: Row = Row {
     name: "stranger",
     about: "a principal without ACLs sends requests that must be denied",
-    parameters: &[],
+    parameters: &[("mapped", "false", "the name follows from ssl.principal.mapping.rules")],
     make,
     draw: no_parameters,
 };
@@ -40,8 +41,30 @@ const DENIED: i16 = 29;
 /// Versions of Fetch and Produce that name topics.
 const BY_NAME: i16 = 12;
 
+/// In Java, the first rule matches only a part of any subject. Each other one maps one subject.
+const RULES: &str = concat!(
+    r"RULE:(?i)CN=\p{Alpha}+/ANONYMOUS/,",
+    r"RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/L,",
+    r"RULE:(?i)cn=(?<first>\p{Alnum}{3})\.(?<last>[\w&&[^\d_]]+),\h*dc=\Qa.b\E/${first}${last}/L,",
+    r"RULE:(?x) \A UID = (\p{Ll}+) [^\s,]*? \x{40} \u0065xample \b .* \z/$1/,",
+    r"RULE:(?s)O=(?:a\/b|c),CN=(\P{Lu})(?i:all)([[o-r]\x79\t]+).?/$1\all$2/,",
+    "DEFAULT",
+);
+const SUBJECTS: &[&str] = &[
+    MALLORY,
+    "CN=Mallory,OU=ServiceUsers,O=Example",
+    "CN=MAL.lory, DC=a.b",
+    "UID=mallory+7@example.org",
+    "O=a/b,CN=mALLory",
+];
+const SETTINGS: &[(&str, &str)] =
+    &[("listener.security.protocol.map", "PLAINTEXT:SSL"), ("ssl.principal.mapping.rules", RULES)];
+
 #[derive(Clone, Debug, Default)]
 struct Stranger {
+    is_mapped: bool,
+    /// The index in [`SUBJECTS`] for his next connection.
+    subject: usize,
     at_hand: Single<Act, ()>,
 }
 
@@ -83,8 +106,9 @@ enum Act {
     Produce,
 }
 
-fn make(_: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
-    Ok(Arc::new(Stranger::default()))
+fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
+    let is_mapped = params.flag("mapped")?.unwrap_or(false);
+    Ok(Arc::new(Stranger { is_mapped, ..Stranger::default() }))
 }
 
 impl Load for Stranger {
@@ -93,7 +117,11 @@ impl Load for Stranger {
     }
 
     fn user(&self) -> Option<&'static str> {
-        Some(MALLORY)
+        Some(SUBJECTS[self.subject])
+    }
+
+    fn settings(&self) -> &'static [(&'static str, &'static str)] {
+        if self.is_mapped { SETTINGS } else { &[] }
     }
 
     fn sample(&mut self, ctx: &mut ClientContext<'_>) {
@@ -104,6 +132,9 @@ impl Load for Stranger {
                 6 => *ctx.chance.pick(&[Act::Fetch, Act::Offsets]),
                 _ => *ctx.chance.pick(&[Act::Fetch, Act::Produce]),
             });
+        }
+        if self.is_mapped {
+            self.subject = ctx.chance.index(SUBJECTS.len());
         }
     }
 
@@ -185,8 +216,13 @@ impl Load for Stranger {
             }
         };
         let setting = (ctx.topic, RIGHT);
-        let mut within = ctx.ledger.configs.within(setting, ctx.asked_ms(asked), ctx.wall_ms);
-        let may = act != Act::Produce && within.any(|right| right.is_some());
+        let within = || ctx.ledger.configs.within(setting, ctx.asked_ms(asked), ctx.wall_ms);
+        let may = act != Act::Produce && within().any(|right| right.is_some());
+        let must = may && act == Act::Describe && within().all(|right| right.is_some());
+        if self.is_mapped && must && code == DENIED {
+            let what = format!("{act:?} was denied to a certificate that maps to {MALLORY}");
+            return Err(Failure::new(crate::check::ACCESS, what));
+        }
         if ctx.ledger.checks_rights && !may && code != DENIED {
             let what = format!("{act:?} by an unauthorized principal returned {code}");
             return Err(Failure::new("nothing_hidden", what));

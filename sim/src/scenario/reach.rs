@@ -2,11 +2,13 @@
 //!
 //! The draws choose roles, triggers and marks without looking at the rest of the scenario, so many
 //! faults would wait for ever. This pass replaces those aims, and lets a fault whose moment still
-//! does not come strike anyway.
+//! does not come strike anyway. It also draws the checks and settings that reach code which
+//! workloads do not, and that leave the course of a run as it is.
 
-use super::draft::{Draft, Keys, set};
+use super::draft::{Draft, Keys, keys, set};
 use super::shape::DESTRUCTIVE;
 use crate::chance::{Chance, Entity, Purpose};
+use crate::check::{AGREE, DUMPS, RECORDINGS};
 use crate::fault::target::Trigger;
 use toml::{Table, Value};
 
@@ -138,6 +140,19 @@ pub(super) fn aim(seed: u64, draft: &mut Draft) {
     let reach = Reach { draft: &*draft, span_ms };
     let faults = draft.faults.iter().map(|fault| reach.corrected(chance, fault)).collect();
     draft.faults = faults;
+    widen(&mut Chance::of(seed, Entity::Client(u32::MAX), Purpose::Scenario), draft);
+}
+
+fn widen(chance: &mut Chance, draft: &mut Draft) {
+    let has_secrets = draft.has(&["login", "tokens"]);
+    for (check, one_in) in [(AGREE, 5), (DUMPS, 4), (RECORDINGS, if has_secrets { 6 } else { 20 })]
+    {
+        draft.checks.extend(chance.odds(1, one_in).then(|| keys!(kind = check)));
+    }
+    if draft.has(&["rights"]) && chance.odds(1, 2) {
+        let strangers = draft.loads.iter_mut().filter(|load| load.text("kind") == Some("stranger"));
+        strangers.for_each(|load| set!(load, mapped = true));
+    }
 }
 
 /// A time in whole seconds or milliseconds, as the draws write it.

@@ -18,6 +18,7 @@ const CHECK: &str = "inspection_true";
 
 impl World {
     pub(super) fn audit_inspection(&mut self) -> Result<(), Failure> {
+        self.audit_dumps()?;
         let node = &self.nodes[(self.seed % self.nodes.len() as u64) as usize];
         if !node.listening || self.scenario.image.is_some() {
             return Ok(());

@@ -21,6 +21,8 @@
 //! | `fork` | checks that change the world run on a copy |
 //! | `command` | the program's real commands, on the world's clock and network |
 //! | `statements` | what those commands say must be true, and their remedies work |
+//! | `inquiry` | mistakes, filters and old versions, on a copy in which time stands still |
+//! | `recording_audit`, `dump_audit` | a process is recorded and replayed; files are dumped |
 //! | `starts` | how far a log's start may move |
 //! | `incident` | faults that stay, and the operator's remedies |
 //! | `availability` | a healed majority must serve while all other faults stay |
@@ -76,6 +78,7 @@ mod cut_audit;
 mod death;
 mod deposed;
 mod disk;
+mod dump_audit;
 mod fencing_audit;
 mod fleet;
 mod fork;
@@ -85,6 +88,7 @@ mod held;
 mod idle_audit;
 mod incident;
 mod index_audit;
+mod inquiry;
 mod inspection_audit;
 mod journal_audit;
 mod kafka_audit;
@@ -97,6 +101,7 @@ mod owed;
 mod pressure_audit;
 mod quiesce;
 mod recorded;
+mod recording_audit;
 mod replay_audit;
 mod replica_audit;
 mod replicas;

@@ -2,6 +2,7 @@
 
 use super::death::Remedy;
 use super::recorded::{Net, Recorded, Workers};
+use super::recording_audit::{Tape, Taped};
 use super::scheduled_crashes::{CrashPlan, CrashPoint};
 use super::trace::{self, Actor, Kind, Line};
 use super::work::Backlog;
@@ -133,6 +134,8 @@ pub struct Node {
     /// Whether a process ever listened: from then on a full disk is no reason to end.
     pub founded: bool,
     pub(crate) shard: Shard,
+    /// The events of a process, if the scenario wants its recording checked.
+    pub(super) tape: Option<Tape>,
     pub(super) out: Outbox,
     pub(super) inbox: Vec<Event>,
     /// The jobs that its workers have, and those that wait for one.
@@ -161,6 +164,8 @@ impl Node {
         let who = Entity::Node(id);
         let mut platter = Platter::with(scenario.disk.of(id));
         platter.capacity = scenario.disk_bytes_of(id).unwrap_or(scenario.pace.disk_bytes);
+        let is_taped = scenario.checks.is_named(crate::check::RECORDINGS)
+            && seed % u64::from(scenario.nodes) == u64::from(id);
         Node {
             id,
             platter,
@@ -210,6 +215,7 @@ impl Node {
             marks: MarkCounts::default(),
             founded: false,
             shard: shard(scenario, id, &Ledger::default(), [0; 32]),
+            tape: is_taped.then(Tape::default),
             out: Outbox::default(),
             inbox: Vec::new(),
             jobs: Vec::new(),
@@ -280,7 +286,7 @@ impl Node {
     }
 
     /// What the process is told of time and space.
-    fn now(&self, at: Nanos) -> Now {
+    pub(super) fn now(&self, at: Nanos) -> Now {
         Now { mono: self.clock.mono(at), wall: self.clock.wall(at), disk_free: self.platter.free() }
     }
 
@@ -338,6 +344,7 @@ impl World {
         let mut seed = [0; 32];
         seed.as_chunks_mut::<8>().0.iter_mut().for_each(|b| *b = node.seeds.bits().to_le_bytes());
         node.shard = shard(&self.scenario, id, &self.ledger, seed);
+        node.tape.iter_mut().for_each(|tape| tape.on_boot(&node.shard));
         node.life += 1;
         node.ruined = node.built_on_ruins;
         node.may_refuse = node.built_on_ruins && node.platter.counts.lifted > 0;
@@ -422,7 +429,8 @@ impl World {
             disk: &mut disk,
             workers: &mut Workers(&mut node.jobs, &mut work),
         };
-        let alive = seam::turn(&mut node.shard, at, &mut events, idle, adapters, &mut node.out);
+        let machine = &mut Taped(&mut node.shard, node.tape.as_mut());
+        let alive = seam::turn(machine, at, &mut events, idle, adapters, &mut node.out);
         drop(events);
         let told = disk.told.unwrap_or_default();
         hash.number(effects.finish());

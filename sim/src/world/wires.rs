@@ -127,6 +127,28 @@ impl Wires {
 }
 
 impl World {
+    /// The connections whose two processes still run: the sender's end, the receiving node, and the
+    /// events that bytes in flight will cause.
+    pub(super) fn established_wires(&self) -> Vec<(ConnId, u32, Vec<(u32, Event)>)> {
+        let runs = |(id, life): (u32, Option<u32>)| {
+            self.nodes.get(id as usize).is_some_and(|node| node.up && life == Some(node.life))
+        };
+        let mut all = Vec::new();
+        for (&end, wire) in self.wires.all.iter().filter(|(_, w)| runs(w.from) && runs(w.to)) {
+            let (conn, bytes) = (ConnId(end), wire.unsent);
+            let mut events =
+                Vec::from_iter((bytes > 0).then_some((wire.from.0, Event::Sent { conn, bytes })));
+            for (_, piece) in &wire.pieces {
+                if let Piece::Bytes(bytes) = piece {
+                    let bytes = bytes.clone();
+                    events.push((wire.to.0, Event::Bytes { conn: ConnId(end + 1), bytes }));
+                }
+            }
+            all.push((conn, wire.to.0, events));
+        }
+        all
+    }
+
     /// A link fault begins. False if there is no such link.
     pub fn break_links(&mut self, fault: LinkFault) -> bool {
         if !self.scenario.cluster || fault.links.is_empty() {
