@@ -96,11 +96,13 @@ impl<'a> Tasks<'a> {
     }
 
     pub(crate) fn finish(mut self, world: &mut World) -> Result<(), Failure> {
-        let mut end = world.now + PATIENCE;
+        let (end, mut checked_at) = (world.now + PATIENCE, 0);
         while self.is_running() {
-            if world.now > end && world.add_requested_space()? {
-                end = world.now + PATIENCE;
-            } else if world.now > end {
+            if world.now >= checked_at + SECOND {
+                world.add_requested_space()?;
+                checked_at = world.now;
+            }
+            if world.now > end {
                 let what = world.with_pair(|pair| format!("the operator awaits {}", pair.awaited));
                 return Err(Failure::new("mirror_live", what));
             }

@@ -111,7 +111,8 @@ fn workloads(seed: u64, chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
     if shape.nodes > 2 {
         lasting(chance, draft, shape);
     }
-    if !shape.is_cluster() {
+    // A scrub finds damage that stays again in each pass, so the disk would never come to rest.
+    if !shape.is_cluster() && !shape.is_destructive {
         scrubbing(&mut Stream::Scrubbing.of(seed), draft, shape);
     }
     features::draw(seed, draft, shape);

@@ -246,11 +246,21 @@ impl World {
             require(only(response.responses)?.error_code)
         })?;
         self.pause(REACTION)?;
+        self.await_with_space(CONVERGED, "the end of all moves", World::is_converged)
+    }
+
+    /// Waits for a state. A stall is a failure, unless a command asks for space.
+    pub(super) fn await_with_space(
+        &mut self,
+        check: &'static str,
+        what: &str,
+        is_reached: fn(&World) -> bool,
+    ) -> Result<(), Failure> {
         loop {
-            let end = self.run_until(PATIENCE, CONVERGED, "the end of moves", World::is_converged);
-            let is_stalled = end.as_ref().is_err_and(|failure| failure.check == CONVERGED);
+            let reached = self.run_until(PATIENCE, check, what, is_reached);
+            let is_stalled = reached.as_ref().is_err_and(|failure| failure.check == check);
             if !is_stalled || !self.add_requested_space()? {
-                return end;
+                return reached;
             }
         }
     }

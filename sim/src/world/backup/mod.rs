@@ -225,7 +225,7 @@ impl Trial<'_> {
             let within = world.scenario.checks.converged_within;
             world.converge_with_operator(within)?;
             world.lively = false;
-            world.run_until(PATIENCE, "liveness", "the catch-up of all replicas", World::is_level)
+            world.await_with_space("liveness", "the catch-up of all replicas", World::is_level)
         })
     }
 
