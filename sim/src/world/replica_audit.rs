@@ -23,21 +23,21 @@ impl World {
         let mut all = Vec::new();
         for (log, replicas) in self.replicas_by_log() {
             let name = format!("{}-{}", replicas[0].1.name, replicas[0].1.index);
-            let (mut start, mut dirty) = (Offset(0), Offset(0));
+            let (mut start, mut clean) = (Offset(0), Offset(0));
             for (node, partition) in &replicas {
                 start = start.max(partition.start());
-                dirty = dirty.max(start).max(node.shard.node().storage().clean_point(log).through);
+                clean = clean.max(node.shard.node().storage().clean_point(log).through);
                 // A repair or an unfinished cleaning leaves segments ahead of the clean point.
                 let topic = node.shard.node().metadata().topic_by_id(partition.topic);
                 if let Some(decided) = topic.and_then(|topic| topic.partition(partition.index)) {
-                    dirty = dirty.max(decided.compaction.point.through);
+                    clean = clean.max(decided.compaction.point.through);
                 }
             }
             // After a restart, a transaction index is read only when somebody needs it.
             let unread = replicas.iter().filter_map(|(_, p)| p.transactions.aborted.unread());
             let known = unread.map(|file| file.last.0 + 1).max().unwrap_or(0);
             let state = |(node, partition): &(&Node, &Partition)| {
-                state(node, partition, start, dirty).map_err(|what| {
+                state(node, partition, start, clean).map_err(|what| {
                     Failure::new("replicas_equal", format!("{name} on node {}: {what}", node.id))
                 })
             };
@@ -90,19 +90,20 @@ impl World {
     }
 }
 
-/// Every replica has the log from `start` on, and none has compacted it from `dirty` on.
+/// Every replica has the log from `start` on, and none has compacted it from `clean` on.
 fn state(
     node: &Node,
     partition: &Partition,
     start: Offset,
-    dirty: Offset,
+    clean: Offset,
 ) -> Result<ReplicaState, String> {
+    let dirty = clean.max(start);
     let transactions = &partition.transactions;
     let first = |id| Some((id, transactions.first_of(id)?.max(start).0));
     let aborted = transactions.aborted.between(dirty, partition.end());
     let mut state = ReplicaState {
         node: node.id,
-        producers: partition.producers.compacted_windows(dirty).collect(),
+        producers: partition.producers.compacted_windows(clean).collect(),
         open: transactions.open().filter_map(first).collect(),
         aborted: aborted.map(|a| (a.marker.0, (a.producer_id, a.first.max(dirty).0))).collect(),
         metadata: (partition.log == LogId::METADATA).then(|| node.shard.node().metadata().digest()),

@@ -16,6 +16,9 @@ use sordini_core::metadata::remote::{CHUNK_PREFIX, ChunkName, Manifest, Owner};
 use sordini_core::seam::store::StoreRequest;
 use sordini_wire::batch::split;
 
+/// The rate at which the scrub reads objects.
+const SCRUB_BYTES_PER_S: u64 = 16 << 10;
+
 impl World {
     /// After a node's turn: each manifest is dense, and the bucket has all that it lists.
     pub(super) fn check_manifests(&mut self, id: u32) -> Result<(), Failure> {
@@ -77,8 +80,14 @@ impl World {
         }
         // The scrub lists one page in a round, and may have to finish an earlier listing first.
         let pages = (self.store.bucket.objects.len() / self.store.bucket.page_keys) as u64;
-        let rounds = (120 + 2 * pages) * settings.interval_ms.max(100) * MS;
-        let end = self.now + LATE_MAX + PATIENCE + rounds;
+        let round = settings.interval_ms.max(100) * MS;
+        let rounds = (120 + 2 * pages) * round;
+        // It finds a corrupt object only by reading it, which may take two passes over the bucket.
+        let objects = &self.store.bucket.objects;
+        let bytes = objects.values().map(|object| object.len() as u64).sum::<u64>();
+        let pass = objects.len() as u64 * round + bytes * SECOND / SCRUB_BYTES_PER_S;
+        let is_corrupt = self.store.losses.keys().any(|key| objects.contains_key(key));
+        let end = self.now + LATE_MAX + PATIENCE + rounds + if is_corrupt { 2 * pass } else { 0 };
         let since = self.now;
         let lacks_claim = self.store.losses.is_lost(&Owner::key(self.store.owner.max(1)));
         if self.ledger.tolerates("no uploads without a claim", lacks_claim) {

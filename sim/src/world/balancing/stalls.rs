@@ -77,7 +77,17 @@ impl World {
             bytes < LARGE_DISK && self.scenario.disk_bytes_of(node.id) == Some(bytes)
         };
         let small: Vec<u32> = self.nodes.iter().filter(is_small).map(|node| node.id).collect();
-        if small.is_empty() || !self.scenario.cluster {
+        // The claim needs a cause: a disk that two copies of the largest replica would half fill.
+        let sizes = self
+            .nodes
+            .iter()
+            .flat_map(|node| node.shard.node().partitions().keys().map(|log| node.bytes_of(*log)));
+        let largest = sizes.max().unwrap_or(0);
+        let is_crowded = |id: &u32| {
+            let platter = &self.nodes[*id as usize].platter;
+            platter.free() < platter.capacity / 2 + 2 * largest
+        };
+        if !small.iter().any(is_crowded) || !self.scenario.cluster {
             return Ok(false);
         }
         let blocked = self.explain()?.map(|plan| plan.blocked()).unwrap_or_default();

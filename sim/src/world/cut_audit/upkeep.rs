@@ -9,9 +9,6 @@ use sordini_core::metadata::remote::{Chunk, StaleCause};
 use sordini_core::node::Node;
 use sordini_core::partition::Partition;
 
-/// The scrub is throttled. With at most so many objects and bytes it reads all before the audit
-/// gives up.
-const SCRUBBED_MAX: (usize, usize) = (100, 50_000);
 /// So many chunks of similar size make a merged one of eight times that size.
 const RUN: usize = 16;
 
@@ -58,21 +55,11 @@ impl World {
         all.filter(|(_, partition)| partition.leads().is_some())
     }
 
-    /// Whether an object is lost, and the scrub has had the time to find that.
-    fn is_plainly_lost(&self, key: &str) -> bool {
-        let objects = &self.store.bucket.objects;
-        let is_small = || {
-            objects.len() <= SCRUBBED_MAX.0
-                && objects.values().map(|o| o.len()).sum::<usize>() <= SCRUBBED_MAX.1
-        };
-        self.store.losses.is_lost(key) && (!objects.contains_key(key) || is_small())
-    }
-
     fn unreplaced_tail(&self) -> Option<String> {
         let cut = self.newest_cut().filter(|_| !self.may_lack_cuts())?;
         let current = cut.index.iter().filter(|(_, entry)| entry.stale.is_none());
         let tails = current.flat_map(|(at, entry)| entry.tail.iter().map(|c| c.name.tail_key(*at)));
-        let key = tails.chain([cut.header.id.key()]).find(|key| self.is_plainly_lost(key))?;
+        let key = tails.chain([cut.header.id.key()]).find(|key| self.store.losses.is_lost(key))?;
         Some(format!("{key} is lost, and no recovery point does without it"))
     }
 
@@ -92,8 +79,9 @@ impl World {
             self.store.losses.is_lost(&key) && self.store.has_all_parts(&key)
         };
         let local = manifest.objects().filter(|c| is_usable && (was_local(c) || has_parts(c)));
-        let key =
-            local.map(|c| c.name.key(partition.place())).find(|key| self.is_plainly_lost(key))?;
+        let key = local
+            .map(|c| c.name.key(partition.place()))
+            .find(|key| self.store.losses.is_lost(key))?;
         Some(format!("{key} is lost, and is not uploaded again"))
     }
 
