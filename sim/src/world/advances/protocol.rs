@@ -5,6 +5,7 @@ use super::consumers::{has_records, is_redirected};
 use super::tap::Exchange;
 use crate::failure::Failure;
 use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_wire::batch::walk;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::fetch::{FetchRequest, FetchResponse};
 use sordini_wire::message::join_group::{JoinGroupRequest, JoinGroupResponse};
@@ -12,7 +13,7 @@ use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use sordini_wire::message::produce::{ProduceRequest, ProduceResponse};
 use sordini_wire::message::share_acknowledge::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 use sordini_wire::message::share_fetch::{ShareFetchRequest, ShareFetchResponse};
-use sordini_wire::primitive::{Str, Uuid};
+use sordini_wire::primitive::{Records, Str, Uuid};
 
 const NOT_LEADER: i16 = ErrorCode::NOT_LEADER_OR_FOLLOWER.0;
 
@@ -54,6 +55,7 @@ impl Protocol {
             let all = response.responses.iter().flat_map(|topic| &topic.partitions);
             let hints = all.map(|data| data.current_leader.leader_id);
             are_reachable(hints, response.node_endpoints.iter().map(|node| node.node_id))?;
+            is_as_requested(&request, &response)?;
             session.on_fetch(&request, &response)
         } else if let Some((_, response)) = exchange.bodies::<ProduceRequest, ProduceResponse>() {
             let all = response.responses.iter().flat_map(|topic| &topic.partition_responses);
@@ -143,6 +145,51 @@ impl FetchSession {
     }
 }
 
+/// A fetch gets all its partitions, and of each only what its offset, isolation level and limits
+/// allow. Only the first batch of a response may exceed a limit (KIP-74).
+fn is_as_requested(request: &FetchRequest, response: &FetchResponse) -> Result<(), String> {
+    // A cluster ID makes it a command of a backup.
+    if response.error_code != 0 || request.cluster_id.is_some() {
+        return Ok(());
+    }
+    let asked = request.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(move |p| ((&topic.topic, topic.topic_id, p.partition), p))
+    });
+    let (mut asked, is_full) = (BTreeMap::from_iter(asked), request.session_epoch <= 0);
+    let (is_isolated, mut total, mut oversize) = (request.isolation_level == 1, 0, 0);
+    for topic in &response.responses {
+        for data in &topic.partitions {
+            let (index, stable, end) =
+                (data.partition_index, data.last_stable_offset, data.high_watermark);
+            let rule = |holds, what| ensure(holds, || format!("partition {index} {what}"));
+            let wanted = asked.remove(&(&topic.topic, topic.topic_id, index));
+            rule(wanted.is_some() || !is_full, "was not requested")?;
+            if is_redirected(data) {
+                rule(!has_records(data), "has both records and an error")?;
+                continue;
+            }
+            rule((0..=end).contains(&stable), "is stable beyond its high watermark")?;
+            let lists_aborted = data.aborted_transactions.is_some();
+            rule(lists_aborted == is_isolated, "has another isolation level")?;
+            let bytes = data.records.as_ref().and_then(Records::contiguous).unwrap_or_default();
+            let Some(Ok(first)) = walk(&bytes).next() else { continue };
+            let len = bytes.len() as i64;
+            if total == 0 {
+                oversize = first.batch.size() as i64;
+            }
+            total += len;
+            let fits = wanted.is_none_or(|wanted| len <= wanted.partition_max_bytes.into());
+            rule(fits || total == oversize || request.max_bytes <= 0, "exceeds its limit")?;
+            let from = wanted.map_or(0, |wanted| wanted.fetch_offset);
+            rule(first.batch.next_offset() > from, "begins before the requested offset")?;
+        }
+    }
+    let fits = request.max_bytes <= 0 || total - oversize <= request.max_bytes.into();
+    ensure(fits, || format!("{total} bytes exceed max_bytes"))?;
+    let is_whole = asked.is_empty() || !is_full || response.throttle_time_ms > 0;
+    ensure(is_whole, || format!("{:?} are missing", Vec::from_iter(asked.keys())))
+}
+
 /// Each leader that a response names comes with its address (KIP-951).
 fn are_reachable(
     leaders: impl Iterator<Item = i32>,
@@ -171,6 +218,7 @@ fn is_consistent(response: &MetadataResponse) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::load::wire;
     use sordini_wire::message::fetch::{FetchableTopicResponse, PartitionData};
     use sordini_wire::message::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 
@@ -188,6 +236,27 @@ mod tests {
         }
         assert_eq!(fetch(&mut session.clone(), 3, 0, 8), Ok(()));
         assert!(fetch(&mut session, 3, 7, 8).is_err());
+    }
+
+    #[test]
+    fn a_fetch_gets_its_partitions_at_its_isolation_level() {
+        let judge = |partitions: &[(i32, i64)], isolation_level| {
+            let request = FetchRequest { isolation_level, ..wire::fetch("t", 0, 0, 100, 0) };
+            let data = |&(partition_index, last_stable_offset): &(i32, i64)| PartitionData {
+                partition_index,
+                last_stable_offset,
+                high_watermark: 5,
+                aborted_transactions: None,
+                ..Default::default()
+            };
+            let (topic, partitions) = (Str::of("t"), partitions.iter().map(data).collect());
+            let topic = FetchableTopicResponse { topic, partitions, ..Default::default() };
+            let response = FetchResponse { responses: vec![topic], ..Default::default() };
+            is_as_requested(&request, &response).is_ok()
+        };
+        assert!(judge(&[(0, 5)], 0));
+        assert!(!judge(&[(0, 6)], 0) && !judge(&[(0, 5)], 1));
+        assert!(!judge(&[], 0) && !judge(&[(0, 5), (1, 5)], 0));
     }
 
     #[test]
