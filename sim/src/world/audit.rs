@@ -97,6 +97,7 @@ impl World {
         self.audit_indexes()?;
         self.take_census("at rest")?;
         self.in_fork(World::audit_closed_segments)?;
+        self.in_fork(World::audit_descriptions)?;
         self.audit_inspection()?;
         self.audit_fencing()?;
         let at_rest = self.clone();

@@ -1,4 +1,9 @@
-//! The final audit's client for requests that go to a leader or a coordinator.
+//! The final audit's client for requests that go to a leader or a coordinator, and the audits
+//! that compare the responses of several APIs and nodes.
+
+mod agreement;
+mod cluster;
+mod coordinators;
 
 use super::World;
 use super::audit::{CLOSED, PATIENCE};

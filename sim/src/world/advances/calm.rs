@@ -124,8 +124,12 @@ fn is_store_healthy(world: &World, since: Nanos) -> bool {
 }
 
 impl World {
-    /// In a fork, all faults end and the workloads go on. No running node is restarted.
+    /// Audits the members that the wire has shown. Then, in a fork, all faults end and the
+    /// workloads go on. No running node is restarted.
     pub fn check_calm_progress(&mut self) -> Result<(), Failure> {
+        if self.advances.is_on && !self.advances.groups.is_empty() {
+            self.audit_members()?;
+        }
         let is_chosen = self.seed % CALM_ONE_IN == CALM_ONE_IN - 1;
         if !self.advances.is_on || !is_chosen && !self.scenario.checks.always_has_calm_fork {
             return Ok(());

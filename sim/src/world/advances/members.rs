@@ -5,7 +5,7 @@
 //! stops its group's clock, whatever the timeouts are.
 
 use super::tap::{Exchange, Request, Tap};
-use super::{Party, Survey, Tries};
+use super::{Advances, Party, Survey, Tries};
 use crate::check::ADVANCES;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
@@ -196,7 +196,18 @@ impl Beat {
     }
 }
 
+impl Advances {
+    /// Whether a group has never had a classic member, whose leader may assign as it likes.
+    pub(in crate::world) fn is_assigned_by_coordinator(&self, group: &Str) -> bool {
+        self.groups.all.get(group).is_some_and(|group| !group.has_had_classic)
+    }
+}
+
 impl Groups {
+    pub fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
     /// All clients with a default rebalance timeout, and the classic members among them.
     pub fn patient_clients(&self) -> (Vec<u32>, Vec<u32>) {
         let classic = self.patient.iter().filter(|(_, is_classic)| **is_classic);
