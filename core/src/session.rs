@@ -14,7 +14,7 @@ use crate::introduction;
 use crate::limits::Limits;
 use crate::seam::{Body, CloseReason, NetOp};
 use bytes::{Bytes, BytesMut};
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono};
 use sordini_mutant::mutant;
 use sordini_wire::frame::{FrameError, FrameSplitter};
@@ -426,6 +426,22 @@ impl Session {
         if wanted > bytes_min && !std::mem::replace(&mut self.is_announced, true) {
             net.push(NetOp::Expect { conn: self.conn, bytes: wanted });
         }
+    }
+
+    /// Each request that was taken is among those that the node `owes` a response, or has one.
+    pub(crate) fn response_invariants(&self, owes: &BTreeSet<RequestId>) {
+        // A failed login is answered after a delay.
+        let is_ending = self.is_abandoned || matches!(self.entry.stage, Stage::Refused);
+        let mut ready = 0;
+        for (seq, asked) in (self.first..).zip(&self.slots).filter(|_| !is_ending) {
+            let (id, key) = (RequestId { conn: self.conn, seq }, asked.key);
+            match &asked.slot {
+                Slot::Waiting => assert!(owes.contains(&id), "{id:?} of API {key} was dropped"),
+                Slot::Ready(body) => ready += body.len(),
+                Slot::Silent => {}
+            }
+        }
+        assert!(ready <= self.unsent, "{} does not count its unsent bytes", self.conn);
     }
 
     /// What must hold between any two events.

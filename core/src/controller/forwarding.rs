@@ -213,6 +213,12 @@ impl Controller {
         self.forwarding.received.push(request);
     }
 
+    /// The requests that are being forwarded.
+    pub(crate) fn owed(&self) -> impl Iterator<Item = RequestId> {
+        let Forwarding { sent, declined, received, .. } = &self.forwarding;
+        sent.values().map(|(one, ..)| one).chain(declined).chain(received).map(|one| one.id)
+    }
+
     /// Takes the forwarded requests that are to be served here.
     pub(crate) fn take_forwarded(&mut self) -> Vec<ForwardedRequest> {
         std::mem::take(&mut self.forwarding.received)

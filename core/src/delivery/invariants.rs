@@ -1,6 +1,7 @@
 //! Recomputes the indexes, timers and memory of share delivery.
 
 use super::{Deliveries, Due};
+use crate::base::RequestId;
 use crate::share::window::{Holder, State};
 use sordini_btree::BTreeSet;
 
@@ -21,6 +22,11 @@ impl Deliveries {
         assert_eq!(self.common.memory, memory, "the memory of share delivery");
         self.lock_invariants();
         self.request_invariants();
+    }
+
+    /// The requests that it will respond to.
+    pub(crate) fn owed(&self) -> impl Iterator<Item = RequestId> {
+        self.requests.values().map(|pending| pending.call.id)
     }
 
     /// Each lock ends with its session, and at its time.

@@ -59,7 +59,7 @@ pub(crate) struct FetchLimits {
 /// A request that may have to wait.
 #[derive(Clone, Debug)]
 pub(super) struct Pending {
-    call: Call,
+    pub call: Call,
     listener: ListenerId,
     session: SessionKey,
     acks: Vec<(PartitionKey, Outcome)>,

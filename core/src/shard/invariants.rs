@@ -2,6 +2,7 @@
 
 use super::Shard;
 use crate::base::ConnId;
+use sordini_btree::BTreeSet;
 
 impl Shard {
     pub(super) fn connection_invariants(&self) {
@@ -11,5 +12,9 @@ impl Shard {
         held.sort_unstable();
         assert!(self.held_back.iter().eq(&held), "the timers of throttled connections");
         self.node.clients.telemetry.invariants(&is_open);
+        let node = &self.node;
+        let owed = node.waits.owed().chain(node.deliveries.owed()).chain(node.controller.owed());
+        let owed = BTreeSet::from_iter(owed);
+        self.sessions.values().for_each(|session| session.response_invariants(&owed));
     }
 }

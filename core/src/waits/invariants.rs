@@ -1,9 +1,15 @@
 //! Recomputes the indexes of the waiting requests.
 
 use super::{Wait, Waits};
+use crate::base::RequestId;
 use sordini_btree::BTreeSet;
 
 impl Waits {
+    /// The requests that wait here, or whose responses are ready.
+    pub(crate) fn owed(&self) -> impl Iterator<Item = RequestId> {
+        self.waits.keys().copied().chain(self.replies.iter().map(|(id, _)| *id))
+    }
+
     pub(crate) fn invariants(&self) {
         let (mut timers, mut answers, mut stalled) = (BTreeSet::new(), 0_usize, 0_usize);
         for (id, (due, wait)) in self.waits.iter() {

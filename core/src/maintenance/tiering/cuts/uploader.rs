@@ -264,6 +264,7 @@ impl Uploader {
             _ => None,
         });
         assert!(self.sending.keys().eq(&requested), "the requests of tails");
+        assert!(self.sending.len() <= PUTS_MAX, "too many tails are in flight");
         for (log, (_, request)) in self.queue.iter() {
             assert_eq!((request.log, request.cut), (*log, self.cut), "a queued tail");
             assert!(!self.sending.contains_key(log), "{log}: its tail is uploaded twice");
