@@ -176,7 +176,6 @@ impl Node {
                 else {
                     return;
                 };
-                self.replicas.load.on_disk_error(ctx.now.mono);
                 let corrupt = self.replicas.mark_corrupt(ctx, damage);
                 if corrupt.is_replicated {
                     self.drive(ctx, corrupt.log);

@@ -66,6 +66,11 @@ impl Spans {
         self.first_from(from).is_some_and(|s| s.from < to)
     }
 
+    /// Whether it holds all of `from .. to`, which is not empty.
+    pub fn covers(&self, from: Offset, to: Offset) -> bool {
+        self.first_from(from).is_some_and(|s| s.from <= from && to <= s.to)
+    }
+
     /// The range that holds `offset`, or the first behind it.
     pub fn first_from(&self, offset: Offset) -> Option<Span> {
         self.0.get(self.0.partition_point(|s| s.to <= offset)).copied()

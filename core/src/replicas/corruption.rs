@@ -116,7 +116,7 @@ impl ColdReads<'_> {
             ctx.facts.push(Fact::Warning(format!("{what}: {remedy}")));
         }
         let to = to.min(self.storage.synced(log));
-        let is_marked = self.storage.faulty(log).iter().any(|s| s.from <= from && to <= s.to);
+        let is_marked = self.storage.faulty(log).covers(from, to);
         (is_shared && from < to && !is_marked).then_some(Damage { log, from, to, rest: None })
     }
 
@@ -227,8 +227,12 @@ impl Replicas {
     /// Marks a range as corrupt. A replicated log asks the other replicas for it.
     pub(crate) fn mark_corrupt(&mut self, ctx: &mut TurnContext<'_>, damage: Damage) -> Corrupt {
         let Damage { log, from, to, rest } = damage;
-        self.store.storage.mark_faulty(log, from, to);
-        ctx.facts.push(Fact::Faulty { log, from, to });
+        // Each pass of the scrub finds again what no replica can repair.
+        if !self.store.storage.faulty(log).covers(from, to) {
+            self.load.on_disk_error(ctx.now.mono);
+            self.store.storage.mark_faulty(log, from, to);
+            ctx.facts.push(Fact::Faulty { log, from, to });
+        }
         let Some(partition) = self.partitions.get_mut(&log).filter(|p| p.replicated.is_shared())
         else {
             return Corrupt { log, is_replicated: false, rest };
