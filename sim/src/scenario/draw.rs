@@ -111,8 +111,7 @@ fn workloads(seed: u64, chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
     if shape.nodes > 2 {
         lasting(chance, draft, shape);
     }
-    // A scrub finds damage that stays again in each pass, so the disk would never come to rest.
-    if !shape.is_cluster() && !shape.is_destructive {
+    if !shape.is_cluster() {
         scrubbing(&mut Stream::Scrubbing.of(seed), draft, shape);
     }
     features::draw(seed, draft, shape);
