@@ -58,7 +58,9 @@ impl Facts<'_> {
 impl PartitionFacts for Facts<'_> {
     fn bytes(&self, log: LogId) -> Option<u64> {
         let storage = self.replicas.storage();
-        storage.contains(log).then(|| storage.size(log))
+        // The storage also keeps the empty log of a removed replica.
+        let is_replica = self.replicas.partitions.get(&log).is_some() && storage.contains(log);
+        is_replica.then(|| storage.size(log))
     }
 
     fn traffic(&self, log: LogId) -> Traffic {

@@ -99,9 +99,7 @@ impl World {
             same(&format!("the offline replicas of {place:?}"), &absent, offline)?;
             let mut stored =
                 topics.iter().filter(|t| t.name == place.0).flat_map(|t| &t.partitions);
-            let size = stored.find(|p| p.partition_index == place.1).map(|p| p.partition_size);
-            // A removed replica stays listed, without bytes.
-            let is_stored = size.is_some_and(|size| size > 0 || replicas.contains(&id));
+            let is_stored = stored.any(|p| p.partition_index == place.1);
             same(&format!("whether it stores {place:?}"), replicas.contains(&id), is_stored)?;
         }
         Ok(())
@@ -172,7 +170,7 @@ impl World {
         let found = [data.log_start_offset, data.last_stable_offset, data.high_watermark];
         same(&format!("the offsets of {place:?} in Fetch"), [start, stable, end.0], found)?;
 
-        // KIP-392: a consumer is sent to an in-sync replica in its rack, unless the leader is there.
+        // KIP-392: a consumer is sent to an in-sync replica in its rack, unless the leader is.
         let rack_of = |id: i32| shown.brokers.iter().find(|b| b.node_id == id)?.rack.clone();
         for rack in isr.iter().filter_map(|id| rack_of(*id)) {
             request.rack_id = rack;
