@@ -215,9 +215,13 @@ impl Controller {
         if self.balancer.term.slice_at.take_if(|at| *at <= ctx.now.mono).is_none() {
             return;
         }
-        // The round goes first, so that questions cannot hold up a repair.
+        // The round goes first, so that questions cannot hold up a repair. They follow at once,
+        // since the next tick may begin another round.
         let has_more = match self.balancer.term.moves.is_planning() {
-            true => !self.advance_round(replicas, local, peers, ctx),
+            true => {
+                !self.advance_round(replicas, local, peers, ctx)
+                    || self.balancer.term.jobs.has_any()
+            }
             false => self.advance_jobs(replicas, local, peers, ctx.now),
         };
         self.balancer.term.slice_at = has_more.then(|| ctx.now.mono.after_ms(1));
