@@ -142,8 +142,9 @@ fn check(args: &CheckArgs, broker: &BrokerArg) -> Result<Issues> {
     let mut issues = match survey.controller {
         Some(_) => {
             let mut cluster = broker.connect()?;
-            let mut issues = cluster.with_retries(broker.timeout(), marks::survey)?;
             let reports = cluster.with_retries(broker.timeout(), store::survey::take)?;
+            let mut issues =
+                cluster.with_retries(broker.timeout(), |it| marks::survey(it, &reports.copies))?;
             add_unchecked(&mut issues, &reports.failures);
             if !reports.failures.is_empty() && rules::health(&survey).is_empty() {
                 // Its peers may have missed that node meanwhile.

@@ -6,17 +6,18 @@ use crate::store::issues::{Issue, Issues};
 use anyhow::Result;
 use sordini_client::Cluster;
 use sordini_client::admin::balance::{self, BalanceStatus, Mark, Unsupported};
+use std::collections::BTreeSet;
 
 /// Nothing is known of a cluster without a balancer.
-pub fn survey(cluster: &mut Cluster) -> Result<Issues> {
+pub fn survey(cluster: &mut Cluster, copies: &BTreeSet<String>) -> Result<Issues> {
     match balance::status(cluster) {
-        Ok(status) => Ok(judge(&status)),
+        Ok(status) => Ok(judge(&status, copies)),
         Err(error) if error.is::<Unsupported>() => Ok(Issues::default()),
         Err(error) => Err(error),
     }
 }
 
-fn judge(status: &BalanceStatus) -> Issues {
+fn judge(status: &BalanceStatus, copies: &BTreeSet<String>) -> Issues {
     let Issues { mut problems, mut warnings } = Issues::default();
     for node in &status.nodes {
         for mark in &node.marks {
@@ -41,7 +42,11 @@ fn judge(status: &BalanceStatus) -> Issues {
     }
     for one in status.blocked.iter().filter(|one| one.needs_operator()) {
         let message = format!("balancing is blocked: {}", show::obstacle(one));
-        let remedy = Action::unblocking(one).map(Remedy::from);
+        let is_copy = one.partition.rsplit_once('-').is_some_and(|it| copies.contains(it.0));
+        let remedy = Action::unblocking(one).map(|action| match action {
+            Action::Trim if is_copy => Remedy::from(Action::CopyAgain),
+            action => Remedy::from(action),
+        });
         warnings.push(Issue { node: one.node, remedy, ..Issue::new("balance_blocked", message) });
     }
     Issues { problems, warnings }
