@@ -182,7 +182,9 @@ impl View<'_> {
             (Some(ms), _) if Some(ms + self.config.interval_ms) >= self.config.lost_after_ms() => {
                 format!("has been unreachable for {}", duration(ms))
             }
-            (_, Service::Stalled) => format!("has had a hung disk or hung workers for {lasted}"),
+            (_, Service::Stalled) => {
+                format!("has had a hung or exhausted disk, or hung workers, for {lasted}")
+            }
             (_, Service::Behind) if absence.lasted_ms >= self.config.absence_ms() => {
                 format!("has been out of sync for {lasted}")
             }

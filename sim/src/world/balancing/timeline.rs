@@ -189,6 +189,8 @@ impl World {
         let is_disturbed = node.disturbed_until.is_some_and(|until| until >= since)
             || node.slow_until >= since && node.slow_until > 0
             || node.stopping
+            || node.platter.counts.full > 0
+                && node.platter.free() < self.scenario.storage.journal.file_bytes
             || !node.platter.is_sound();
         if !node.up {
             State::Down
