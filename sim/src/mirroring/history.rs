@@ -64,8 +64,8 @@ pub(super) struct History {
     pub has_wrong_clocks: bool,
     /// Whether the operator has deleted a copy of [`PLAIN`], and with it the groups' offsets.
     pub has_recopied: bool,
-    /// The groups that a broker has warned of getting old offsets.
-    pub warned: BTreeSet<String>,
+    /// The groups that a broker has warned of getting old offsets, each with that broker's side.
+    pub warned: Vec<(Side, String)>,
     /// The partitions at a forced cut-over.
     pub forced: BTreeMap<Place, Final>,
 }
@@ -79,9 +79,13 @@ impl History {
         place == TABLE || self.cleans_markers && place == LEDGERS[1]
     }
 
-    pub fn on_warning(&mut self, what: &str) {
+    pub fn is_warned(&self, side: Side, group: &str) -> bool {
+        self.warned.iter().any(|one| one.0 == side && one.1 == group)
+    }
+
+    pub fn on_warning(&mut self, side: Side, what: &str) {
         if what.contains("gets offsets that may be old") {
-            self.warned.extend(what.split('"').nth(1).map(str::to_owned));
+            self.warned.extend(what.split('"').nth(1).map(|group| (side, group.to_owned())));
         }
     }
 

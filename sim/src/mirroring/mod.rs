@@ -340,7 +340,7 @@ impl Pair {
             (None, _) => {}
         }
         stepped.map_err(|failure| if side == self.first { failure } else { of_second(failure) })?;
-        warnings.iter().for_each(|what| self.history.on_warning(what));
+        warnings.iter().for_each(|what| self.history.on_warning(side, what));
         self.on_guests(side, guests);
         if self.old.is_none() {
             acls::check(self)?;

@@ -268,7 +268,7 @@ async fn consume(mut client: Client<'_>, group: &'static str) -> Result<(), Fail
         let is_excused = client.with(|pair| {
             let history = &pair.history;
             let is_lost = pair.calls.is_source_lost || !history.forced.is_empty();
-            let is_old = has_moved && found < last && (is_lost || history.warned.contains(group));
+            let is_old = has_moved && found < last && (is_lost || history.is_warned(side, group));
             is_old || history.has_recopied || history.truncated.contains(&CONSUMED)
         });
         if found != last && !doubtful.contains(&found) && !is_excused {

@@ -75,7 +75,7 @@ impl Operator<'_> {
             self.set_offset(group, offset);
         }
         let found = self.offset("newcomer", false).await;
-        let is_warned = self.client.pair().history.warned.contains("newcomer");
+        let is_warned = self.client.pair().history.is_warned(self.side, "newcomer");
         ensure(found == 2 || is_warned, || {
             format!("a group at 2 gets {found} from a paused copy")
         })?;
