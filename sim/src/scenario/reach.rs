@@ -7,7 +7,8 @@
 
 use super::draft::{Draft, Keys, keys, set};
 use super::shape::DESTRUCTIVE;
-use crate::chance::{Chance, Entity, Purpose};
+use super::stream::Stream;
+use crate::chance::Chance;
 use crate::check::{AGREE, DUMPS, RECORDINGS};
 use crate::fault::target::Trigger;
 use toml::{Table, Value};
@@ -135,12 +136,12 @@ struct Reach<'a> {
 
 /// Corrects the aims of a draft's faults.
 pub(super) fn aim(seed: u64, draft: &mut Draft) {
-    let chance = &mut Chance::of(seed, Entity::Fault(u32::MAX), Purpose::Moments);
+    let chance = &mut Stream::Aims.of(seed);
     let span_ms = draft.head.text("span").and_then(ms).unwrap_or(0);
     let reach = Reach { draft: &*draft, span_ms };
     let faults = draft.faults.iter().map(|fault| reach.corrected(chance, fault)).collect();
     draft.faults = faults;
-    widen(&mut Chance::of(seed, Entity::Client(u32::MAX), Purpose::Scenario), draft);
+    widen(&mut Stream::Checks.of(seed), draft);
 }
 
 fn widen(chance: &mut Chance, draft: &mut Draft) {
