@@ -214,7 +214,7 @@ impl World {
             Action::AddSpace => self.nodes.iter().any(|node| node.platter.capacity < 1 << 30),
             Action::StartNode => self.nodes.iter().any(|node| !node.listening),
             Action::Recover => self.may_have_lost_replicas() || self.may_lack_partitions(),
-            Action::Trim | Action::Restore => {
+            Action::Trim | Action::Restore | Action::CopyAgain => {
                 self.has_harmed_a_disk() || self.scenario.image.is_some()
             }
             Action::Upgrade | Action::MoveStore | Action::RestoreObject | Action::SkipChunk => {
@@ -272,7 +272,7 @@ impl World {
     }
 
     /// Waits for convergence. A stall is a failure, unless a command asks for space. Each disk
-    /// grows at most once.
+    /// doubles at most three times.
     pub fn converge_with_operator(&mut self, within: Nanos) -> Result<(), Failure> {
         loop {
             let converged = self.converge(within);
@@ -293,8 +293,10 @@ impl World {
     fn exhausted_disks(&self) -> Vec<u32> {
         let is_full = |node: &&Node| {
             let (platter, sizes) = (&node.platter, &self.scenario.storage);
+            // Any other capacity is the work of a fault, or is ample.
+            let is_own = |bytes: u64| (0..3).any(|times| platter.capacity == bytes << times);
             node.up
-                && self.scenario.disk_bytes_of(node.id) == Some(platter.capacity)
+                && self.scenario.disk_bytes_of(node.id).is_some_and(is_own)
                 && (platter.counts.full > 0 || node.shard.node().room() == Room::ReadOnly)
                 && platter.free() < sizes.journal.file_bytes + 2 * sizes.reserve_bytes
         };

@@ -98,7 +98,8 @@ impl World {
         // Nor may a move wait for a majority that works.
         let waits = |one: &Placed| !has_majority(one, works) || self.has_broken_target(one.log);
         let waiting = all.iter().filter(|one| waits(one)).count() as u64;
-        count(said, &[Obstacle::Corrupt])
+        let is_damaged = self.has_harmed_a_disk() || self.scenario.image.is_some();
+        count(said, &[Obstacle::Corrupt]) * u64::from(is_damaged)
             + count(said, &[Obstacle::Stalled]).min(stuck)
             + count(said, &[Obstacle::NoQuorum]).min(waiting)
     }

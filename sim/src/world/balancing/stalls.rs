@@ -182,7 +182,7 @@ impl World {
 
     fn next_remedy(&self, blocked: &[Blocked], applied: &[Action]) -> Option<Verdict> {
         let metadata = self.leader(LogId::METADATA)?.shard.node().metadata();
-        let mut remedies = Vec::new();
+        let (mut remedies, mut waiting) = (Vec::new(), None);
         if let Some(what) = self.possible_repair(blocked) {
             return Some(Err((super::HEALS, what)));
         }
@@ -191,14 +191,19 @@ impl World {
             return Some(Ok(None));
         }
         for defect in self.short_partitions(metadata).into_iter().chain(self.full_disks(metadata)) {
-            let named =
-                blocked.iter().filter(|one| defect.is_named_by(one)).filter_map(Action::unblocking);
-            let Some(remedy) = named.filter(|remedy| !applied.contains(remedy)).min() else {
-                return Some(Err((CHECK, defect.what)));
-            };
-            remedies.push(remedy);
+            let named = Vec::from_iter(blocked.iter().filter(|one| defect.is_named_by(one)));
+            let own = named.iter().copied().filter_map(Action::unblocking);
+            match own.filter(|remedy| !applied.contains(remedy)).min() {
+                Some(remedy) => remedies.push(remedy),
+                None if named.is_empty() => return Some(Err((CHECK, defect.what))),
+                None => waiting = Some(defect.what),
+            }
         }
-        Some(Ok(remedies.into_iter().min()))
+        // A defect that is named without a remedy may wait for that of another.
+        Some(match (remedies.into_iter().min(), waiting) {
+            (None, Some(what)) => Err((CHECK, what)),
+            (remedy, _) => Ok(remedy),
+        })
     }
 
     fn short_partitions(&self, metadata: &Metadata) -> Vec<Defect> {
