@@ -226,7 +226,7 @@ apis! {
     }
     18 ApiVersions in api_versions, versions 0..=5 {
         acls: [],
-        errors: [35, 42],
+        errors: [35, 42, 129],
         secrets: none,
         serve: decoded(api_versions::handle),
     }

@@ -154,7 +154,7 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     ("explain_true", "the move that the controller announces begins, and its disk figures hold"),
     ("served_bytes", "fetched records pass their CRC and equal what was produced"),
     ("wire", "an independent codec can decode every response"),
-    ("legal_answers", "every response is one that Kafka could give to the request"),
+    ("legal_answers", "every response is one that Kafka could give, and all nodes agree at rest"),
     (ORDERED, "a response is never older than the one before it on its connection"),
     ("liveness", "every operation that the broker starts completes"),
     ("nothing_hidden", "responses reveal nothing that the ACLs deny"),

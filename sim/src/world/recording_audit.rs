@@ -75,8 +75,11 @@ impl World {
     pub(crate) fn audit_recordings(&mut self) -> Result<(), Failure> {
         for node in &mut self.nodes {
             let Some(Tape { initial: Some(shard), turns, .. }) = node.tape.take() else { continue };
-            self.looks.entry(RECORDINGS).or_default().judge();
+            let enough = turns.len().min(TURNS_MIN);
             let (recording, count) = record(&shard, turns);
+            if count >= enough {
+                self.looks.entry(RECORDINGS).or_default().judge();
+            }
             let has = |secret: &&&str| {
                 let secret = secret.as_bytes();
                 recording.windows(secret.len()).any(|part| part[0] == secret[0] && part == secret)

@@ -27,6 +27,9 @@ const CONTROL_REPORT_BYTES: u64 = 16 << 10;
 /// handshake have a second each.
 const DIAL_TIMEOUT: Nanos = 2000 * MS;
 
+/// Events, each with the node that gets it.
+type NodeEvents = Vec<(u32, Event)>;
+
 /// What a fault does to a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
@@ -129,7 +132,7 @@ impl Wires {
 impl World {
     /// The connections whose two processes still run: the sender's end, the receiving node, and the
     /// events that bytes in flight will cause.
-    pub(super) fn established_wires(&self) -> Vec<(ConnId, u32, Vec<(u32, Event)>)> {
+    pub(super) fn established_wires(&self) -> Vec<(ConnId, u32, NodeEvents)> {
         let runs = |(id, life): (u32, Option<u32>)| {
             self.nodes.get(id as usize).is_some_and(|node| node.up && life == Some(node.life))
         };

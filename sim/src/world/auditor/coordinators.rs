@@ -1,6 +1,6 @@
 //! Coordinators describe their groups and transactions consistently, and serve only true members.
 
-use super::agreement::{Attempt, ensure, first, same, served};
+use super::agreement::{Attempt, Miss, ensure, first, same, served};
 use crate::failure::Failure;
 use crate::world::{Node, World};
 use sordini_btree::BTreeSet;
@@ -73,7 +73,16 @@ impl World {
     }
 
     fn examine_groups(&mut self, node: u32) -> Attempt {
-        let mut listed = self.list_groups(node, &ListGroupsRequest::default())?;
+        let all = ListGroupsRequest::default();
+        let listed = self.list_groups(node, &all)?;
+        match self.examine_listed(node, listed.clone()) {
+            // Members expire meanwhile, since their clients have stopped.
+            Err(Miss::Wrong(_)) if self.list_groups(node, &all)? != listed => Err(Miss::Unanswered),
+            result => result,
+        }
+    }
+
+    fn examine_listed(&mut self, node: u32, mut listed: Vec<ListedGroup>) -> Attempt {
         listed.sort_by_key(|group| &*group.group_state == "Empty");
         for group in listed.iter().take(GROUPS_MAX) {
             let (name, (state, members)) = (&group.group_id, self.describe_group(node, group)?);

@@ -27,6 +27,8 @@ pub(super) struct Frozen {
     /// The node that is asked.
     pub controller: u32,
     response: Option<BytesMut>,
+    /// Why the controller has exited, although nothing was ever wrong with its disk.
+    pub fatal: Option<String>,
 }
 
 impl Frozen {
@@ -46,8 +48,10 @@ impl Frozen {
             wires.insert(conn, receiver);
             events.extend(in_flight);
         }
-        let mut frozen = Frozen { nodes, wires, events, controller: 0, response: None };
+        let mut frozen =
+            Frozen { nodes, wires, events, controller: 0, response: None, fatal: None };
         frozen.settle()?;
+        frozen.fatal = None;
         let serves = |id: &&u32| {
             world.nodes[**id as usize].listening && frozen.nodes[*id].0.node().is_controller()
         };
@@ -84,6 +88,12 @@ impl Frozen {
         shard.step(*now, event, &mut out);
         shard.flush(*now, &mut out);
         if out.facts.iter().any(|fact| matches!(fact, Fact::Fatal(_) | Fact::Drained)) {
+            let counts = platter.counts;
+            let is_intact = platter.is_sound() && counts.faults + counts.bites + counts.full == 0;
+            let fatal = out.facts.iter().find(|fact| matches!(fact, Fact::Fatal(_)));
+            if let Some(Fact::Fatal(why)) = fatal.filter(|_| id == self.controller && is_intact) {
+                self.fatal = Some(why.clone());
+            }
             self.nodes.remove(&id);
             return;
         }

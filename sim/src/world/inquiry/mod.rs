@@ -139,7 +139,10 @@ impl Inquiry<'_> {
             .into_iter()
             .find_map(frame)
             .unwrap_or_else(|| panic!("no version of {} has the fields {patch:?}", request.name));
-        let frame = self.frozen.ask(frame).ok_or(Stop::Unanswered)?;
+        let frame = self.frozen.ask(frame).ok_or_else(|| match self.frozen.fatal.take() {
+            Some(why) => wrong(format!("{} ended the controller: {why}", request.name)),
+            None => Stop::Unanswered,
+        })?;
         let asked = Asked::new(request.api_key, version, 0, 0, 0);
         let read = wire::opened(frame, &asked)
             .and_then(|mut body| values::decoded(response, version, &mut body));
