@@ -143,7 +143,14 @@ impl Partition {
             Ok(Tried::Done(checked)) => checked.map_err(Refusal::from),
             Err(why) => Err(why),
         };
-        self.finish(now, checked, judged, limits, *allowance, storage).map(Taken::Appended)
+        let appended = match checked {
+            // A retry may match its original only now that validation has corrected its header.
+            Ok(batch) if judged.is_err() && self.is_duplicate(&batch) => {
+                self.append_checked(now, batch, limits, *allowance, storage)
+            }
+            checked => self.finish(now, checked, judged, limits, *allowance, storage),
+        };
+        appended.map(Taken::Appended)
     }
 
     /// The validation of a batch, if it must be expected to take longer than `limit_ns`.
