@@ -125,6 +125,13 @@ impl World {
 
     /// Whether the majority can elect a controller, and has disk space.
     fn can_control(&self, majority: &Majority) -> bool {
+        // Recovery waits for space, and reports no `Room` meanwhile.
+        let waits = |id: &u32| {
+            self.nodes[*id as usize].starts_without_space() && self.exhausted_disks().contains(id)
+        };
+        if majority.0.iter().any(waits) {
+            return false;
+        }
         let nodes = majority.0.iter().map(|id| self.nodes[*id as usize].shard.node());
         let replicas = nodes.filter_map(|node| node.partitions().get(&LogId::METADATA));
         let sets = replicas.clone().map(|p| &p.replicated.replica.hard().configuration);

@@ -297,6 +297,11 @@ impl Node {
         self.platter.counts.faults != self.faults_at_boot && (names_write || !self.listening)
     }
 
+    /// Whether the process does not serve yet, and its disk has been too full for a write.
+    pub(super) fn starts_without_space(&self) -> bool {
+        !self.listening && self.platter.counts.full > self.full_at_boot
+    }
+
     /// Whether a new data directory found no space: then a process says how much it needs, and ends.
     fn lacks_space_to_begin(&self) -> bool {
         !self.founded && self.platter.counts.full > self.full_at_boot

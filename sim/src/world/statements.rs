@@ -290,7 +290,7 @@ impl World {
         !full.is_empty()
     }
 
-    fn exhausted_disks(&self) -> Vec<u32> {
+    pub(super) fn exhausted_disks(&self) -> Vec<u32> {
         let is_full = |node: &&Node| {
             let (platter, sizes) = (&node.platter, &self.scenario.storage);
             // Any other capacity is the work of a fault, or is ample.
