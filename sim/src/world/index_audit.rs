@@ -48,6 +48,8 @@ impl World {
             // Recovery may index a log before it knows the topic's configuration.
             let interval = if node.life > 1 { interval.max(DEFAULT_INTERVAL) } else { interval };
             for (log, partition) in node.shard.node().partitions() {
+                // A mirror's copy has its source's interval.
+                let interval = interval.max(partition.config.index_interval_bytes.into());
                 let segments = node.shard.node().storage().segments(*log).iter();
                 for segment in segments.filter(|s| s.bytes > 0 && s.next > partition.start()) {
                     let mut compared = compare(node, *log, segment, interval + thinned);
