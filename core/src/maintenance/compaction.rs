@@ -66,6 +66,8 @@ struct LogState {
     /// The point to which the segments are known to be compacted and no further. An interrupted
     /// cleaning or a repair may leave parts that are ahead of the stored clean point.
     exact: Option<CleanPoint>,
+    /// The tombstones and markers that the last cleaning has left for a later one.
+    expiring_bytes: u64,
     warned_at: Option<Mono>,
     /// A cleaning has failed on bytes that may lie below the log start. Those are never marked or
     /// repaired, so the next one must not read them.
@@ -381,6 +383,7 @@ impl Maintenance {
             return replicas.store.abandon_rewrite(log, unlinks, ctx.disk);
         }
         let state = self.compactor.logs.entry(log).or_default();
+        state.expiring_bytes = work.cleaning.expiring_bytes();
         if work.has_skipped {
             (cleaned.point, state.exact) = (storage.clean_point(log), None);
         } else {

@@ -225,10 +225,15 @@ impl Compaction {
             true => (self.next, self.next_ms),
             false => (counted, at_ms),
         };
-        if u64::try_from(at_ms.saturating_sub(next_ms)).is_ok_and(|age_ms| age_ms >= retention_ms) {
+        if (Compaction { next_ms, ..self }).is_due(at_ms, retention_ms) {
             horizon = horizon.max(next);
         }
         Compaction { point: CleanPoint { through, horizon }, next, next_ms }
+    }
+
+    /// Whether the tombstones below `next` have been retained for long enough.
+    pub(crate) fn is_due(&self, at_ms: i64, retention_ms: u64) -> bool {
+        u64::try_from(at_ms.saturating_sub(self.next_ms)).is_ok_and(|age_ms| age_ms >= retention_ms)
     }
 }
 

@@ -12,6 +12,10 @@ use sordini_wire::batch::{Batch, BatchBuilder, Retained};
 use sordini_wire::codec::Codec;
 use std::ops::Range;
 
+/// Expiring bytes shrink a log's clean part by at most this factor. That bounds the cost of
+/// cleanings while a replica that is down holds back the horizon.
+const DISCOUNT_MAX: u64 = 8;
+
 /// What is known of a log.
 #[derive(Clone, Copy, Debug)]
 pub struct Facts<'a> {
@@ -21,6 +25,9 @@ pub struct Facts<'a> {
     pub segments: &'a [Segment],
     /// Everything below was cleaned before.
     pub clean: Offset,
+    /// The tombstones and markers in that part, which the dirty ratio leaves out. They outlast
+    /// several cleanings, so counting them would put off each one for longer than the last.
+    pub expiring_bytes: u64,
     /// Nothing from here on may be looked at: it could still be taken back.
     pub stable: Offset,
     /// The time, as far as it is believed.
@@ -42,7 +49,7 @@ pub struct Dirt {
 /// segments, none of which has records that are younger than `min.compaction.lag.ms` and were never
 /// cleaned.
 pub fn dirt(facts: Facts<'_>) -> Option<Dirt> {
-    let Facts { config, segments, clean, stable, now } = facts;
+    let Facts { config, segments, clean, expiring_bytes, stable, now } = facts;
     let old_enough = |s: &Segment| {
         let lag_ms = i64::try_from(config.compaction_lag_ms_min).unwrap_or(i64::MAX);
         s.next <= clean || lag_ms == 0 || s.max_timestamp <= now.0.saturating_sub(lag_ms)
@@ -66,6 +73,7 @@ pub fn dirt(facts: Facts<'_>) -> Option<Dirt> {
     }
     let lag_ms = i64::try_from(config.compaction_lag_ms_max).unwrap_or(i64::MAX);
     let is_late = oldest < now.0.saturating_sub(lag_ms);
+    clean_bytes -= expiring_bytes.min(clean_bytes - clean_bytes / DISCOUNT_MAX);
     let millionths = dirty_bytes.saturating_mul(1_000_000) / (clean_bytes + dirty_bytes);
     let is_dirty = millionths > u64::from(config.cleanable_dirty_millionths_min);
     (is_late || is_dirty).then_some(Dirt { is_late, millionths, segments: count })
@@ -172,7 +180,14 @@ mod tests {
         let segments = [(0, 600), (10, 200), (20, 200), (30, 50)]
             .map(|(at, b)| segment(at, at + 10, b, at as i64));
         let (clean, stable) = (Offset(clean), Offset(stable));
-        let facts = Facts { config: &config, segments: &segments, clean, stable, now: Wall(100) };
+        let facts = Facts {
+            config: &config,
+            segments: &segments,
+            clean,
+            expiring_bytes: 0,
+            stable,
+            now: Wall(100),
+        };
         dirt(facts).map(|dirt| (dirt.is_late, dirt.segments))
     }
 

@@ -117,7 +117,7 @@ fields!(Capacity { open, rate });
 fields!(ConnectionLimits { broker, listeners, per_ip, overrides });
 fields!(PeerAddresses { nodes, expected_hosts });
 fields!(Task { bytes, due, end, aim });
-fields!(Carry { held, gap_from, writers });
+fields!(Carry { held, gap_from, writers, expiring_bytes });
 fields!(Keys { batches, found });
 fields!(Check { batch, opens, rules, oldest, misdated, codec, place });
 fields!(RecordRules { keys_required, timestamps, bytes_max });

@@ -2,6 +2,7 @@
 
 mod balancing;
 mod broker;
+mod compaction;
 mod contradictions;
 mod damage;
 mod directories;

@@ -59,7 +59,7 @@ pub struct Nodes<const N: usize> {
 }
 
 #[derive(Default)]
-struct Collected(Vec<NetOp>);
+struct Collected(Vec<NetOp>, Vec<Job>);
 
 impl seam::Net for Collected {
     fn submit(&mut self, ops: &mut Vec<NetOp>) {
@@ -69,7 +69,7 @@ impl seam::Net for Collected {
 
 impl seam::Workers for Collected {
     fn submit(&mut self, jobs: &mut Vec<Job>) {
-        assert!(jobs.is_empty(), "no story has long work");
+        self.1.append(jobs);
     }
 }
 
@@ -222,7 +222,7 @@ impl<const N: usize> Nodes<N> {
             }
             self.run(50);
         }
-        panic!("no {} in 10 s", R::NAME)
+        panic!("no {} in 10 s; at {} ms: {:?} {:?}", R::NAME, self.ms, self.fatal, self.warnings)
     }
 
     pub fn ask<M: Message, R: Message>(&mut self, n: usize, request: &M, version: i16) -> R {
@@ -309,6 +309,7 @@ impl<const N: usize> Nodes<N> {
         let workers = &mut Collected::default();
         let adapters = Adapters { net: &mut net, disk: &mut self.disks[n], workers };
         seam::turn(shard, now, &mut [event].into_iter(), false, adapters, &mut out);
+        self.events.extend(workers.1.drain(..).map(|job| (n, job.run())));
         let is_drained = out.facts.contains(&Fact::Drained);
         for fact in out.facts {
             match fact {

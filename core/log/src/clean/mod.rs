@@ -117,7 +117,7 @@ enum Pass {
     /// It writes what is left.
     Sifting { rules: Arc<Rules>, carry: Box<Carry> },
     /// Everything is written, and its files are synced.
-    Ending { point: CleanPoint },
+    Ending { point: CleanPoint, expiring_bytes: u64 },
 }
 
 /// A cleaning under way.
@@ -205,12 +205,12 @@ impl Cleaning {
         match &mut self.pass {
             Pass::Keys { .. } => self.has_keys(self.plan.until),
             Pass::Deciding { rules } => Step::Decide { through: rules.through },
-            Pass::Sifting { rules, .. } => {
+            Pass::Sifting { rules, carry } => {
                 let point = CleanPoint { through: rules.through, horizon: rules.horizon };
-                self.pass = Pass::Ending { point };
+                self.pass = Pass::Ending { point, expiring_bytes: carry.expiring_bytes };
                 Step::Disk(self.new.finish_all())
             }
-            Pass::Ending { point } => Step::Done(Cleaned {
+            Pass::Ending { point, .. } => Step::Done(Cleaned {
                 point: *point,
                 round: self.plan.round,
                 sources: self.stage_sources(),
@@ -251,6 +251,11 @@ impl Cleaning {
         (self.plan.round, self.stage_from, self.stage_ends) = (round, self.source, false);
         self.new = NewSegments::new(self.plan.dir.clone(), self.plan.config, round);
         self.go_on()
+    }
+
+    /// After [`Step::Done`]: the bytes of the tombstones and markers that a later horizon removes.
+    pub fn expiring_bytes(&self) -> u64 {
+        if let Pass::Ending { expiring_bytes, .. } = self.pass { expiring_bytes } else { 0 }
     }
 
     /// Size of the segment that is read next.

@@ -91,6 +91,8 @@ pub struct Carry {
     pub gap_from: Option<Offset>,
     /// Producers whose current transaction has a batch in the source segments, sorted.
     pub writers: Vec<i64>,
+    /// An estimate of the bytes that have stayed only because the horizon has not passed them.
+    pub expiring_bytes: u64,
 }
 
 /// What is done.
@@ -167,7 +169,7 @@ impl Task {
                     carry.gap_from.get_or_insert(self.due);
                 }
                 for batch in batches {
-                    if let Some(kept) = rules.apply(batch, &mut carry.writers) {
+                    if let Some(kept) = rules.apply(batch, &mut carry) {
                         carry.hand_over(kept.base_offset(), &rules, &mut bytes);
                         carry.held = Some(kept);
                     }
@@ -259,8 +261,9 @@ impl Rules {
             ^ self.newest.digest().rotate_left(7)
     }
 
-    /// What is left of a batch, if anything is. `writers`: see [`Carry`].
-    fn apply(&self, batch: Batch, writers: &mut Vec<i64>) -> Option<Batch> {
+    /// What is left of a batch, if anything is.
+    fn apply(&self, batch: Batch, carry: &mut Carry) -> Option<Batch> {
+        let Carry { writers, expiring_bytes, .. } = carry;
         let base = base_of(&batch);
         let batch = match self.preserved.epochs.range(..=base).next_back() {
             Some((_, epoch)) => batch.with_leader_epoch(*epoch),
@@ -271,6 +274,7 @@ impl Rules {
         }
         let producer_id = batch.producer_id();
         if batch.attributes().control() {
+            *expiring_bytes += if self.is_young_marker(base) { batch.size() as u64 } else { 0 };
             return self.keeps_marker(&batch, writers).then_some(batch);
         }
         if batch.attributes().transactional()
@@ -280,14 +284,27 @@ impl Rules {
         }
         if let Some((first, marker)) = self.aborted.transaction_of(&batch) {
             // Every replica must know of the abort while a repair can bring its records back.
-            return (base == first && marker >= self.horizon).then(|| transaction_start(&batch));
+            let start =
+                (base == first && marker >= self.horizon).then(|| transaction_start(&batch));
+            return start.inspect(|start| *expiring_bytes += start.size() as u64);
         }
-        let kept = match batch.retain(OPENED_BYTES_MAX, |record| self.keeps(record)) {
+        let (mut payload, mut tombstones) = (0, 0);
+        let retained = batch.retain(OPENED_BYTES_MAX, |record| {
+            let stays = self.keeps(record);
+            let len =
+                1 + record.key.unwrap_or_default().len() + record.value.map_or(0, <[u8]>::len);
+            let len = if stays { len as u64 } else { 0 };
+            payload += len;
+            tombstones += if record.key.is_some() && record.value.is_none() { len } else { 0 };
+            stays
+        });
+        let kept = match retained {
             Ok(Retained::Some(left)) => left,
             Ok(Retained::Nothing) => return None,
             // One that cannot be opened stays: nobody knows what is in it.
             Ok(Retained::All) | Err(_) => batch,
         };
+        *expiring_bytes += kept.size() as u64 * tombstones / payload.max(1);
         // A new replica must not take an older batch of an expired producer for its last one.
         let has_expired = producer_id >= 0 && !self.preserved.producers.contains(&producer_id);
         Some(if has_expired { kept.with_base_sequence(NO_SEQUENCE) } else { kept })
@@ -302,6 +319,10 @@ impl Rules {
         is_newest && (record.value.is_some() || offset >= self.horizon.0)
     }
 
+    fn is_young_marker(&self, offset: Offset) -> bool {
+        offset >= self.horizon.min(self.preserved.markers_from)
+    }
+
     /// A marker outlives the last batch of its transaction by one cleaning. Otherwise a replica
     /// could copy the batch before the cleaning, miss the marker after it, and wait for it forever.
     fn keeps_marker(&self, batch: &Batch, writers: &mut Vec<i64>) -> bool {
@@ -311,8 +332,7 @@ impl Rules {
         let (producer_id, base) = (batch.producer_id(), base_of(batch));
         let is_last = self.preserved.producers.contains(&producer_id)
             && self.newest.get(marker_key(producer_id)).is_none_or(|newest| newest <= base.0);
-        let is_young = base >= self.horizon.min(self.preserved.markers_from);
-        let is_needed = is_young || is_last || wrote.is_ok();
+        let is_needed = self.is_young_marker(base) || is_last || wrote.is_ok();
         marker.is_none() || mutant!(K08, is_needed, wrote.is_ok() && marker != Some(Marker::Abort))
     }
 }

@@ -89,17 +89,20 @@ impl Maintenance {
             return Finding::default();
         }
         let clean = replicas.storage().clean_point(log).through.max(partition.start());
-        let decided = replicas.metadata.compaction_of(partition.topic, partition.index).point;
+        let compaction = replicas.metadata.compaction_of(partition.topic, partition.index);
+        let (decided, state) = (compaction.point, self.compactor.logs.get(&log));
+        // Until then, another cleaning would not move the horizon.
+        let is_due = compaction.is_due(now.0, partition.config.delete_retention_ms);
+        let expiring_bytes = state.filter(|_| is_due).map_or(0, |state| state.expiring_bytes);
         let own = || match replicas.partitions.leads(log) {
-            true => assess_dirt(replicas, now, log, clean),
+            true => assess_dirt(replicas, now, log, clean, expiring_bytes),
             false => Finding::default(),
         };
         if decided.through <= clean {
             return own();
         }
         let behind = assess_decision(replicas, log, clean);
-        let Some(shortfall) = self.compactor.logs.get(&log).and_then(|state| state.shortfall)
-        else {
+        let Some(shortfall) = state.and_then(|state| state.shortfall) else {
             return behind;
         };
         // A segment that does not fit must not keep the later ones from being cleaned.
@@ -139,7 +142,13 @@ fn assess_decision(replicas: &Replicas, log: LogId, clean: Offset) -> Finding {
 }
 
 /// Of a log that this node leads.
-fn assess_dirt(replicas: &Replicas, now: Wall, log: LogId, clean: Offset) -> Finding {
+fn assess_dirt(
+    replicas: &Replicas,
+    now: Wall,
+    log: LogId,
+    clean: Offset,
+    expiring_bytes: u64,
+) -> Finding {
     let (mut finding, partition) = (Finding::default(), replicas.partition(log));
     let mut segments = Cow::Borrowed(replicas.storage().segments(log));
     let mut config = Cow::Borrowed(&partition.config);
@@ -158,7 +167,7 @@ fn assess_dirt(replicas: &Replicas, now: Wall, log: LogId, clean: Offset) -> Fin
     let checkpointed = replicas.storage().checkpointed(log);
     let named = segments.partition_point(|s| s.next <= checkpointed);
     let named = &segments[..segments.len().min(named + 1)];
-    let facts = Facts { config: &config, segments: &segments, clean, stable, now };
+    let facts = Facts { config: &config, segments: &segments, clean, expiring_bytes, stable, now };
     match dirt(Facts { segments: named, ..facts }) {
         Some(dirt) => {
             let until = segments[dirt.segments].base;
