@@ -257,11 +257,14 @@ impl Controller {
         let running = self.proposed.changing_partitions().running.values();
         let running = running.filter(|place| !self.balancer.is_stalled(**place));
         let partitions = running.filter_map(|place| self.proposed.partition_at(*place));
+        // The last leader of an offline partition stays on record.
+        let is_led =
+            |log| replicas.leader_of(log).is_some_and(|(node, _)| is_reachable(local, peers, node));
         let copying = partitions.filter(|partition| {
             !partition.target.is_empty()
                 && (!for_repairs || is_repair(&self.proposed, partition.log))
                 && !self.proposed.would_strand(partition)
-                && replicas.leader_of(partition.log).is_some()
+                && is_led(partition.log)
                 && partition
                     .members
                     .learners

@@ -267,8 +267,10 @@ impl Controller {
     fn next_moves(&mut self, replicas: &Replicas) -> Vec<(PartitionId, Step)> {
         let (metadata, Moves { basis, queue, copies, stalled, .. }) =
             (&self.proposed, &mut self.balancer.term.moves);
+        let watch = &self.balancer.watch;
         let leader = |partition: &Partition| {
             let leader = replicas.leader_of(partition.log).map(|(node, _)| node);
+            let leader = leader.filter(|node| watch.of(*node).is_up);
             leader.or_else(|| Some(metadata.sole_source(partition)?.node))
         };
         let mut slots = Slots::new(basis.as_ref().map_or(0, |(config, _)| config.copy_rate));
