@@ -295,7 +295,7 @@ impl Controller {
         let log = self.proposed.partition_at(place).map(|partition| partition.log);
         let reported = log.and_then(|log| replicas.leaders.epoch(log));
         let known = reported.max(best.map(|(position, _)| position.epoch)).unwrap_or(0);
-        let version = version_above(&local.limits, known);
+        let version = version_above(&local.limits, known, self.unclean.surveys[&place].version);
         let elect =
             |admin: &mut Admin<'_>| admin.elect_uncleanly_from(version, place, survivor, &nodes);
         let (Some(node), _) = self.propose(replicas, local, peers, drafting, ctx, elect) else {

@@ -7,6 +7,7 @@ use super::partitions::Partitions;
 use crate::base::Condition;
 use crate::limits::Limits;
 use crate::metadata::FeatureLevel;
+use crate::partition::eras::ERA_EPOCHS;
 use crate::partition::isr::{Isr, Progress};
 use crate::peers::Peers;
 use crate::peers::frame::{Frame, Hello, LeaderReport};
@@ -370,16 +371,24 @@ fn resignation(log: LogId, epoch: u32) -> LeaderReport {
 
 /// The lowest version whose assumed epoch is safely above `known`. An unclean election at that
 /// version or a later one gets its epoch from the version alone, so two elections never share one.
-pub(crate) fn version_above(limits: &Limits, known: u32) -> u64 {
+pub(crate) fn version_above(limits: &Limits, known: u32, current: u64) -> u64 {
     // The survivor may have seen some more epochs than the controller.
     let floor = u64::from(known) + 4 * u64::from(FENCED_EPOCHS);
-    1 + floor.saturating_sub(limits.first_leader_epoch.into()).div_ceil(EPOCHS_PER_VERSION)
+    1 + floor.saturating_sub(origin(limits, known, current + 1)).div_ceil(EPOCHS_PER_VERSION)
+}
+
+/// The assumed epoch of version 1. A mirror moves a log to an era that its versions have not
+/// reached, so they count from the start of that era.
+fn origin(limits: &Limits, known: u32, version: u64) -> u64 {
+    let first = u64::from(limits.first_leader_epoch);
+    let fits_an_era = first + version * EPOCHS_PER_VERSION <= ERA_EPOCHS.into();
+    first + if fits_an_era { u64::from(known - known % ERA_EPOCHS) } else { 0 }
 }
 
 fn epoch_above(limits: &Limits, known: Option<u32>, version: u64) -> u32 {
     let known = known.filter(|_| version > 1);
     let above_known = known.map_or(0, |epoch| u64::from(epoch) + 2 * u64::from(FENCED_EPOCHS));
-    let assumed = u64::from(limits.first_leader_epoch) + (version - 1) * EPOCHS_PER_VERSION;
+    let assumed = origin(limits, known.unwrap_or(0), version) + (version - 1) * EPOCHS_PER_VERSION;
     // Leader epochs are signed on the wire, and later elections need some too.
     assumed.max(above_known).min(i32::MAX as u64 - u64::from(FENCED_EPOCHS)) as u32
 }
@@ -398,13 +407,27 @@ mod tests {
         let epoch = |known, version| epoch_above(&limits, Some(known), version);
         assert_eq!(epoch(20_000, 2), epoch(20_000, 3), "why versions are skipped");
         for known in [0, 2048, 2049, 4095, 4096, 20_000, 100_000] {
-            let version = version_above(&limits, known).max(2);
+            let version = version_above(&limits, known, 1).max(2);
             // The first survivor is ahead of what the controller knew, and the second behind.
             let (first, second) = (epoch(known + 1000, version), epoch(known / 2, version + 1));
             assert!(first >= known + 1000 + FENCED_EPOCHS, "{known}");
             assert!(second >= first + FENCED_EPOCHS, "{known}");
         }
-        assert_eq!(version_above(&limits, 2048), 2, "a young log skips nothing");
+        assert_eq!(version_above(&limits, 2048, 1), 2, "a young log skips nothing");
+    }
+
+    #[test]
+    fn two_unclean_elections_of_a_mirrored_log_do_not_share_an_epoch() {
+        let limits = Limits::default();
+        for known in [1_000_001, 1_020_000, 2_000_002, 7_100_000] {
+            let version = version_above(&limits, known, 3).max(4);
+            assert!(version < 64, "one election cannot skip to version {version}");
+            let [first, second] = [0, 1].map(|n| epoch_above(&limits, Some(known), version + n));
+            assert!(first >= known + FENCED_EPOCHS && second >= first + FENCED_EPOCHS, "{known}");
+            assert_eq!(second / ERA_EPOCHS, known / ERA_EPOCHS, "it would pass for a cut-over");
+        }
+        // Its own versions have taken this log beyond the first era.
+        assert_eq!(epoch_above(&limits, Some(1_200_000), 301), 300 * 4096);
     }
 
     #[test]
