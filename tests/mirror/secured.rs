@@ -191,6 +191,8 @@ fn credentials_are_checked_kept_across_a_restart_and_shown_nowhere() {
     let new = start();
     source.ok("produce orders", "two\n");
     until("the copy", || new.ok("consume orders").contains("two"));
+    let log = fs::read_to_string(dir.path().join("log")).expect("a log");
+    assert!(!log.contains("lacks the credentials"), "{log}");
     said += &(new.ok("mirror describe") + &new.ok("mirror describe --json"));
     said += &text(&new.run("diagnostics --output -", "").stdout);
     let backup = ["backup", &path(dir.path(), "backup"), "--data", &path(dir.path(), "data")];

@@ -42,6 +42,11 @@ impl Keyring {
         self.changes
     }
 
+    /// Whether the first read of the file has neither succeeded nor failed yet.
+    pub fn is_loading(&self) -> bool {
+        self.stored.is_none()
+    }
+
     pub fn has_stored(&self, id: u64) -> bool {
         self.stored.as_ref().is_some_and(|stored| stored.contains(&id))
     }

@@ -99,6 +99,10 @@ impl Mirrors {
     /// Returns what the controller is to propose, if this node is that.
     pub fn direct(&mut self, port: &mut Port, cluster: Cluster<'_>) -> Option<Proposals> {
         let sources = self.all.values().map(|one| &one.source);
+        // The survey would report the credentials as missing.
+        if self.keyring.is_loading() && sources.clone().any(Source::lacks_credentials) {
+            return None;
+        }
         Some(self.director.as_mut()?.advance(port, cluster, sources))
     }
 

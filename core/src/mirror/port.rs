@@ -59,6 +59,12 @@ pub(super) struct Source {
     pub credentials: Option<Hidden>,
 }
 
+impl Source {
+    pub fn lacks_credentials(&self) -> bool {
+        self.mirror.credentials.is_some() && self.credentials.is_none()
+    }
+}
+
 #[derive(Clone, Debug)]
 enum Operation {
     /// Only a call has an exchange.
@@ -222,7 +228,7 @@ impl Port {
     /// Sends a call, unless it is bound to fail.
     fn begin(&mut self, source: &Source, exchange: Exchange) -> u64 {
         let (id, now) = (self.number(), self.now());
-        let admitted = match source.mirror.credentials.is_some() && source.credentials.is_none() {
+        let admitted = match source.lacks_credentials() {
             true => Err(LACKING.to_owned()),
             false => self.logins.admit(now, &exchange.call),
         };
