@@ -143,8 +143,9 @@ fn check(args: &CheckArgs, broker: &BrokerArg) -> Result<Issues> {
         Some(_) => {
             let mut cluster = broker.connect()?;
             let reports = cluster.with_retries(broker.timeout(), store::survey::take)?;
+            let copies = reports.copies.as_ref();
             let mut issues =
-                cluster.with_retries(broker.timeout(), |it| marks::survey(it, &reports.copies))?;
+                cluster.with_retries(broker.timeout(), |it| marks::survey(it, copies))?;
             add_unchecked(&mut issues, &reports.failures);
             if !reports.failures.is_empty() && rules::health(&survey).is_empty() {
                 // Its peers may have missed that node meanwhile.

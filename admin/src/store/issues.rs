@@ -185,9 +185,9 @@ fn corruption(survey: &StoreSurvey, issues: &mut Issues) {
         let lost = marks.iter().find(|(_, mark)| is_lost(mark.from));
         let (node, mark) = *lost.unwrap_or(&marks[0]);
         let what = format!("has corrupt records from offset {}", mark.from);
-        let is_copy = survey.copies.contains(&place.0);
+        let is_copy = survey.copies.as_ref().map(|copies| copies.contains(&place.0));
         let (kind, what) = match lost {
-            Some(_) if is_copy => {
+            Some(_) if is_copy == Some(true) => {
                 ("unrepairable", format!("{what} on all replicas. {COPY_ADVICE}"))
             }
             Some(_) => ("unrepairable", format!("{what} on all replicas; see docs/recovery.md")),
@@ -195,11 +195,11 @@ fn corruption(survey: &StoreSurvey, issues: &mut Issues) {
         };
         let configs = survey.configs.get(&place.0).map_or(&[][..], Vec::as_slice);
         // The broker refuses to trim its own topics, and copies.
-        let remedy = match is_internal(&place.0) {
-            true => lost.map(|_| Action::Restore.into()),
-            false if is_copy => lost.map(|_| Remedy::copy_again(&place.0, configs)),
-            false => lost.map(|_| Remedy::trim((&place.0, place.1), mark.to, configs)),
-        };
+        let remedy = lost.and_then(|_| match is_internal(&place.0) {
+            true => Some(Action::Restore.into()),
+            false if is_copy? => Some(Remedy::copy_again(&place.0, configs)),
+            false => Some(Remedy::trim((&place.0, place.1), mark.to, configs)),
+        });
         issues.add(lost.is_some(), Issue { remedy, ..Issue::of_finding(kind, mark, &what) });
     }
 }
@@ -292,11 +292,14 @@ mod tests {
             ("copy", Action::CopyAgain),
         ] {
             let mut survey = cluster([Disabled; 3]);
-            survey.copies.insert("copy".into());
+            survey.copies = Some(["copy".into()].into());
             survey.replicas.insert((topic.into(), 0), vec![1]);
             survey.statuses[0].findings = vec![finding(FindingKind::CorruptRecords, 0, 10)];
             survey.statuses[0].findings[0].topic = topic.into();
             assert_eq!(judge(&survey).problems.remove(0).remedy.unwrap().action, action);
+            survey.copies = None;
+            let remedy = judge(&survey).problems.remove(0).remedy;
+            assert_eq!(remedy.is_some(), action == Action::Restore, "{topic} may be a copy");
         }
     }
 }

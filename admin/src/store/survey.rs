@@ -31,8 +31,9 @@ pub struct StoreSurvey {
     pub replicas: BTreeMap<(String, i32), Vec<i32>>,
     /// The configs of their topics, where those may be described.
     pub configs: BTreeMap<String, Vec<DescribeConfigsResourceResult>>,
-    /// The topics that are a mirror's copies. Known only if any topic has corrupt records.
-    pub copies: BTreeSet<String>,
+    /// The topics that are a mirror's copies. `None` if no topic has corrupt records, or the
+    /// mirrors could not be listed.
+    pub copies: Option<BTreeSet<String>>,
 }
 
 impl StoreSurvey {
@@ -78,11 +79,19 @@ pub fn take(cluster: &mut Cluster) -> Result<StoreSurvey> {
             let configs = describe_configs(cluster, &name, None).unwrap_or_default();
             survey.configs.insert(name.to_string(), configs);
         }
-        let mirrors = mirror::overview(cluster).map(|all| all.mirrors).unwrap_or_default();
-        let topics = mirrors.into_iter().flat_map(|mirror| mirror.topics);
-        survey.copies = topics.filter(|one| one.phase.is_copy()).map(|one| one.topic).collect();
+        survey.copies = list_copies(cluster);
     }
     Ok(survey)
+}
+
+fn list_copies(cluster: &mut Cluster) -> Option<BTreeSet<String>> {
+    let mirrors = match mirror::overview(cluster) {
+        Ok(overview) => overview.mirrors,
+        Err(error) if error.is::<mirror::Unsupported>() => Vec::new(),
+        Err(_) => return None,
+    };
+    let topics = mirrors.into_iter().flat_map(|mirror| mirror.topics);
+    Some(topics.filter(|one| one.phase.is_copy()).map(|one| one.topic).collect())
 }
 
 fn ask(node: i32, address: &Address, security: &Security) -> Result<Option<StoreStatus>> {

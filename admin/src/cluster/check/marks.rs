@@ -1,7 +1,7 @@
 //! Judges what the balancer knows: nodes that are up but unfit, and goals that it cannot reach.
 
 use crate::cluster::balance::show;
-use crate::remedy::{Action, Remedy};
+use crate::remedy::Action;
 use crate::store::issues::{Issue, Issues};
 use anyhow::Result;
 use sordini_client::Cluster;
@@ -9,7 +9,7 @@ use sordini_client::admin::balance::{self, BalanceStatus, Mark, Unsupported};
 use std::collections::BTreeSet;
 
 /// Nothing is known of a cluster without a balancer.
-pub fn survey(cluster: &mut Cluster, copies: &BTreeSet<String>) -> Result<Issues> {
+pub fn survey(cluster: &mut Cluster, copies: Option<&BTreeSet<String>>) -> Result<Issues> {
     match balance::status(cluster) {
         Ok(status) => Ok(judge(&status, copies)),
         Err(error) if error.is::<Unsupported>() => Ok(Issues::default()),
@@ -17,7 +17,7 @@ pub fn survey(cluster: &mut Cluster, copies: &BTreeSet<String>) -> Result<Issues
     }
 }
 
-fn judge(status: &BalanceStatus, copies: &BTreeSet<String>) -> Issues {
+fn judge(status: &BalanceStatus, copies: Option<&BTreeSet<String>>) -> Issues {
     let Issues { mut problems, mut warnings } = Issues::default();
     for node in &status.nodes {
         for mark in &node.marks {
@@ -42,10 +42,10 @@ fn judge(status: &BalanceStatus, copies: &BTreeSet<String>) -> Issues {
     }
     for one in status.blocked.iter().filter(|one| one.needs_operator()) {
         let message = format!("balancing is blocked: {}", show::obstacle(one));
-        let is_copy = one.partition.rsplit_once('-').is_some_and(|it| copies.contains(it.0));
-        let remedy = Action::unblocking(one).map(|action| match action {
-            Action::Trim if is_copy => Remedy::from(Action::CopyAgain),
-            action => Remedy::from(action),
+        let (topic, _) = one.partition.rsplit_once('-').unwrap_or_default();
+        let remedy = Action::unblocking(one).and_then(|action| match action {
+            Action::Trim if copies?.contains(topic) => Some(Action::CopyAgain.into()),
+            action => Some(action.into()),
         });
         warnings.push(Issue { node: one.node, remedy, ..Issue::new("balance_blocked", message) });
     }
