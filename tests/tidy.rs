@@ -106,6 +106,16 @@ pub fn shipped(text: &str) -> String {
 }
 
 #[test]
+fn debug_assertions_are_only_in_the_crates_whose_dev_profile_enables_them() {
+    for (path, text) in sources("") {
+        let is_enabled = path.starts_with("core/log") || path.starts_with("core/wire");
+        let has_one =
+            ["!", "_eq!", "_ne!"].iter().any(|m| text.contains(&format!("debug_assert{m}")));
+        assert!(is_enabled || !has_one, "{}: use assert! or cross_check!", path.display());
+    }
+}
+
+#[test]
 fn only_comments_and_inline_test_modules_do_not_ship() {
     let ships = |text: &str| shipped(text).contains("word");
     assert!(ships("#[cfg(test)]\nmod tests;\n\nfn word() {}"));

@@ -3,13 +3,13 @@
 use super::controls::{Controls, Halt};
 use super::nodes::Nodes;
 use crate::report::HasShard;
+use sordini_btree::BTreeMap;
 use sordini_core::Shard;
 use sordini_core::node::Stage;
 use sordini_core::partition::replica::TICK_MS;
 use sordini_core::seam::{
     CloseReason, ConnId, Event, Fact, ListenerId, LogId, Machine, Mono, NetOp, NodeId, Now, Outbox,
 };
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! The state through which a test controls one node: its life cycle, its links and its disk.
 
 use anyhow::{Result, anyhow};
+use sordini_btree::BTreeSet;
 use sordini_core::Shard;
 use sordini_core::seam::{ListenerId, Mono, Now, Outbox};
 use sordini_net::LoopWaker;
-use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::sync::mpsc::channel;

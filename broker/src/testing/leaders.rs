@@ -3,6 +3,7 @@
 use super::operator::Shared;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
+use sordini_btree::BTreeMap;
 use sordini_client::{Cluster, Str, check_code};
 use sordini_core::Shard;
 use sordini_core::node::coordinators::partition_of;
@@ -15,7 +16,6 @@ use sordini_wire::message::alter_partition_reassignments::{
 };
 use sordini_wire::message::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use sordini_wire::message::find_coordinator::FindCoordinatorRequest;
-use std::collections::BTreeMap;
 
 /// The leader of each log, as one node sees it.
 type Leaders = BTreeMap<LogId, NodeId>;

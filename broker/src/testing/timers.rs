@@ -1,7 +1,7 @@
 //! The timers that undo actions. They share a thread, which exists only while one is pending.
 
 use anyhow::{Context, Result};
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 

@@ -134,7 +134,10 @@ impl Replicated {
         hard.epoch = hard.epoch.max(history.last().unwrap_or(0));
         let (start, end) = (storage.start(log), storage.end(log));
         // Earlier releases could store a floor ahead of its records. It was never acknowledged.
-        debug_assert!(hard.floor <= end.0, "{log} ends at {end}, below the floor of {hard:?}");
+        sordini_log::cross_check!(
+            hard.floor <= end.0,
+            "{log} ends at {end}, below the floor of {hard:?}"
+        );
         hard.floor = hard.floor.min(end.0);
         let is_alone = hard.configuration.members() == [me];
         let mut committed = if is_alone { end } else { saved.kept.committed };

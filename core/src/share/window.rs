@@ -288,7 +288,7 @@ impl Window {
 
     /// The log has nothing to deliver in `span`, which must not begin beyond the end.
     pub fn skip(&mut self, span: Span) {
-        debug_assert!(span.start <= self.end() || span.is_empty());
+        sordini_log::cross_check!(span.start <= self.end() || span.is_empty());
         let void = Entry::new(State::Void, 0);
         if self.within(span.clone()).any(|(_, entry)| entry.is_waiting()) {
             let change = |entry: Entry, _| match entry.is_waiting() {

@@ -136,7 +136,10 @@ impl<M: Machine, T: RecordingSink> Recorder<M, T> {
     }
 
     fn begin_turn(&mut self, now: Now) {
-        debug_assert!(self.now.is_none_or(|before| before == now), "a turn has one time");
+        sordini_log::cross_check!(
+            self.now.is_none_or(|before| before == now),
+            "a turn has one time"
+        );
         if self.now.is_none() {
             self.now = Some(now);
             self.turn.clear();

@@ -51,7 +51,7 @@ impl Fault for BitRot {
             for _ in 0..1 + chance.below(self.bits) {
                 bytes[chance.below(len) as usize] ^= 1 << chance.below(8);
             }
-            debug_assert!(len <= SECTOR_BYTES);
+            assert!(len <= SECTOR_BYTES);
             platter.corruption(spot.file, sector, Shown::Bytes(Arc::new(bytes)), *n)
         })
     }

@@ -563,7 +563,7 @@ impl Table {
         answer: &mut Reader,
     ) -> Result<Outcome, Failure> {
         let fetched: FetchResponse = wire::decoded(answer, asked.version)?;
-        debug_assert_eq!(asked.key, FetchRequest::API_KEY);
+        assert_eq!(asked.key, FetchRequest::API_KEY);
         let topic = fetched.responses.into_iter().next();
         let data = topic.and_then(|topic| topic.partitions.into_iter().next());
         let data =

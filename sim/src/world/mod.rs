@@ -399,7 +399,7 @@ impl World {
     /// The next event of this cluster.
     pub(crate) fn happen(&mut self) -> Result<bool, Failure> {
         let Some((at, what)) = self.heap.pop() else { return Ok(false) };
-        debug_assert!(at >= self.now, "time goes on");
+        assert!(at >= self.now, "time goes on");
         self.now = at;
         self.events += 1;
         self.progress.count(at, self.scenario.span)?;

@@ -220,7 +220,7 @@ impl World {
         let due: Vec<(ConnId, Nanos, bool)> = links.iter().flat_map(due).collect();
         for (conn, at, inward) in due.into_iter().filter(|(_, at, _)| *at <= self.now) {
             let delay = self.net.below(self.scenario.pace.net);
-            debug_assert!(at <= self.now);
+            assert!(at <= self.now);
             let what =
                 if inward { WorldEvent::Inward { conn } } else { WorldEvent::Outward { conn } };
             self.heap.push(self.now + delay, what);

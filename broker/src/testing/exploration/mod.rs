@@ -21,7 +21,7 @@ use super::{Action, Fault, Report, TestBroker};
 use anyhow::{Result, bail, ensure};
 use hidden::has_surfaced;
 use search::{End, Run, Search, Subset};
-use std::collections::BTreeSet;
+use sordini_btree::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use symptom::Symptom;

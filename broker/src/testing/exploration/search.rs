@@ -3,7 +3,7 @@
 //! Real clients' timing does not repeat, so one pass proves little. A smaller schedule replaces the
 //! failing one as soon as it fails once, but is ruled out only after several passes.
 
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// How often a smaller schedule must pass before it is ruled out.

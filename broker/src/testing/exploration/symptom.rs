@@ -1,7 +1,7 @@
 //! Tells failures apart, so that each is shrunk and listed once.
 
 use crate::testing::BugKind;
-use std::collections::BTreeSet;
+use sordini_btree::BTreeSet;
 
 /// How much of a message's first line counts.
 const CHARS_MAX: usize = 200;

@@ -5,9 +5,10 @@
 
 use super::IncomingRequest;
 use super::ledger::{ENTRY_BYTES, Origin, Tick};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::api::ApiKey;
 use sordini_wire::error::ErrorCode;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 /// A client that hangs still sends these, on its own or to open a connection.

@@ -5,12 +5,13 @@ use super::ledger::{Origin, Ticket};
 use super::log::{LISTED_MAX, LogEntry, LogPartition};
 use super::{History, IncomingRequest, State};
 use bytes::Bytes;
+use sordini_btree::BTreeMap;
 use sordini_core::Shard;
 use sordini_core::seam::Body;
 use sordini_wire::api::ApiKey;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::primitive::Uuid;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 /// No API has such a version. After SaslHandshake v0, a password can look like a request header.

@@ -9,8 +9,9 @@ use super::decode::{Batch, Fingerprint, Partition, ProducerId, Request, Response
 use super::readers::Readers;
 use super::resets::Resets;
 use serde_json::Value;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::api::ApiKey;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 

@@ -28,8 +28,8 @@ use super::responses::Subject;
 use ledger::Ledger;
 use log::Log;
 use serde_json::{Value, json};
+use sordini_btree::BTreeMap;
 use sordini_wire::api::ApiKey;
-use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 

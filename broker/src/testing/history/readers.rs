@@ -7,7 +7,8 @@
 
 use super::decode::Partition;
 use super::ledger::ENTRY_BYTES;
-use std::collections::{BTreeMap, HashMap};
+use sordini_btree::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 /// A connection that fetches.

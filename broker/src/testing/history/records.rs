@@ -4,10 +4,10 @@ use super::History;
 use super::scan::{self, LEADER_TIMEOUT, Leaders};
 use crate::testing::TestBroker;
 use anyhow::{Context, Result, ensure};
+use sordini_btree::BTreeMap;
 use sordini_client::producer::Partitioner;
 use sordini_client::{Cluster, Producer, ProducerConfig, Record};
 use sordini_wire::batch::{Marker, RecordView};
-use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 /// The most records that one read returns.

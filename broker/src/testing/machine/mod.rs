@@ -14,9 +14,9 @@ use super::history::History;
 use super::registry::FaultRegistry;
 use crate::report::HasShard;
 use connection::Connection;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::Shard;
 use sordini_core::seam::{ConnId, Event, Fact, Machine, Mono, NetOp, Now, Outbox};
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A shard with fault injection.

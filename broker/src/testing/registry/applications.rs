@@ -6,7 +6,7 @@ use crate::testing::history::History;
 use anyhow::ensure;
 use serde::Serialize;
 use serde_json::json;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

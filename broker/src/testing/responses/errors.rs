@@ -8,6 +8,7 @@ use super::frame::{Files, Request};
 use super::partitions::{complete, replace, select, set};
 use super::scope::{Scope, TopicKey};
 use super::share;
+use sordini_btree::BTreeSet;
 use sordini_core::seam::Body;
 use sordini_wire::api::ApiKey;
 use sordini_wire::error::ErrorCode;
@@ -37,7 +38,6 @@ use sordini_wire::message::streams_group_heartbeat::StreamsGroupHeartbeatRespons
 use sordini_wire::message::sync_group::*;
 use sordini_wire::message::txn_offset_commit::*;
 use sordini_wire::primitive::{Str, Uuid};
-use std::collections::BTreeSet;
 
 /// The errors that Kafka reports per partition in OffsetFetch; the others are the group's.
 const OFFSET_FETCH_PARTITION_ERRORS: [ErrorCode; 4] = [

@@ -7,12 +7,12 @@ use super::frame::{Decoded, Files, Request};
 use super::partitions::{complete, select, set};
 use super::scope::{Scope, TopicKey};
 use super::share::ShareSession;
+use sordini_btree::BTreeSet;
 use sordini_core::seam::{Body, Part};
 use sordini_wire::batch::Header;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::fetch::{FetchRequest, FetchResponse, PartitionData};
 use sordini_wire::primitive::{DecodeError, Records, RecordsPart};
-use std::collections::BTreeSet;
 
 /// The first version with sessions and a top-level error.
 const SESSIONS: i16 = 7;

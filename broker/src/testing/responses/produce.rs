@@ -3,9 +3,9 @@
 use super::frame::Request;
 use super::partitions::select;
 use super::scope::TopicKey;
+use sordini_btree::BTreeSet;
 use sordini_core::seam::Body;
 use sordini_wire::message::produce::{ProduceRequest, ProduceResponse};
-use std::collections::BTreeSet;
 
 /// The partitions that accepted their records.
 pub fn stored(request: &Request, response: &Body) -> BTreeSet<(TopicKey, i32)> {

@@ -6,6 +6,7 @@ use super::partitions::{Partitioned, remove};
 use super::scope::Scope;
 use super::share;
 use super::subject::Subject;
+use sordini_btree::BTreeSet;
 use sordini_wire::api::ApiKey;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
@@ -21,7 +22,6 @@ use sordini_wire::message::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
 use sordini_wire::message::produce::ProduceRequest;
 use sordini_wire::message::txn_offset_commit::TxnOffsetCommitRequest;
 use sordini_wire::primitive::{Str, Uuid};
-use std::collections::BTreeSet;
 
 /// What is left of a request without the part that fails.
 pub enum Remainder {

@@ -1,7 +1,7 @@
 //! The part of a request that a fault matches.
 
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::primitive::{Str, Uuid};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// How a message identifies a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

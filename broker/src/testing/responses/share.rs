@@ -9,6 +9,7 @@ use super::fetch::has_records;
 use super::frame::{Decoded, Files, Request};
 use super::partitions::{complete, remove, select, set};
 use super::scope::{Scope, TopicKey};
+use sordini_btree::BTreeSet;
 use sordini_core::seam::Body;
 use sordini_wire::api::ApiKey;
 use sordini_wire::error::ErrorCode;
@@ -18,7 +19,6 @@ use sordini_wire::message::share_acknowledge::{
 use sordini_wire::message::share_fetch::{
     FetchPartition, FetchTopic, PartitionData, ShareFetchRequest, ShareFetchResponse,
 };
-use std::collections::BTreeSet;
 
 /// The errors of a request as a whole.
 const REQUEST_ERRORS: [ErrorCode; 4] = [

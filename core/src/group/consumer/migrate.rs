@@ -175,7 +175,7 @@ impl Consumers {
             })
         };
         let members: Vec<MemberMetadata> = saved.members.iter().filter_map(member).collect();
-        debug_assert!(saved.members.values().all(is_classic));
+        sordini_log::cross_check!(saved.members.values().all(is_classic));
         Some(GroupMetadataValue {
             protocol_type: Str::of("consumer"),
             generation: saved.epoch(),

@@ -7,8 +7,9 @@ use super::stored::Status;
 use super::{Finding, Report, text};
 use crate::testing::history::ledger::{Sent, Tick, What};
 use serde::Serialize;
+use sordini_btree::BTreeMap;
 use sordini_wire::error::ErrorCode;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 
 /// A mistake that a report can name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -5,9 +5,9 @@ use super::stored::Status;
 use super::{Finding, Report, text, unprocessed};
 use crate::testing::history::decode::Partition;
 use crate::testing::history::ledger::{Commit, Delivery, What};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::api::ApiKey;
 use sordini_wire::error::ErrorCode;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@ use super::stored::Stored;
 use super::{Cause, Finding, text};
 use crate::testing::history::decode::Partition;
 use crate::testing::history::ledger::{Commit, Ledger, Origin, Tick, What};
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// The most findings of one kind.
 const FINDINGS_MAX: usize = 1000;

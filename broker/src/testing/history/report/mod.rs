@@ -19,7 +19,7 @@ use super::log::is_false;
 use crate::testing::{Fault, TestBroker};
 use findings::Context;
 use serde::Serialize;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// What a test broker has seen go wrong. It displays as its `text`.
 #[derive(Clone, Debug, Default, Serialize)]

@@ -5,8 +5,9 @@ use super::stored::{Record, Status};
 use super::{Finding, Report, text};
 use crate::testing::history::decode::Fingerprint;
 use crate::testing::history::ledger::{Sent, Tick};
+use sordini_btree::BTreeMap;
 use sordini_wire::error::ErrorCode;
-use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 
 pub(super) fn analyze(context: &Context<'_>, report: &mut Report) {
     stored_twice(context, report);

@@ -10,8 +10,8 @@ use super::{BugKind, Finding, Report, text};
 use crate::testing::history::activity::{Client, LastRequest, Link, Side, Stage, Task};
 use crate::testing::history::decode::Partition;
 use crate::testing::history::ledger::{Tick, What};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::error::ErrorCode;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Longer than the default heartbeat interval of the classic protocol.

@@ -10,7 +10,8 @@ use super::unprocessed::Outputs;
 use super::{BugKind, Finding, Report, text};
 use crate::testing::history::ledger::Delivery;
 use crate::testing::history::resets::Reset;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use sordini_btree::BTreeMap;
+use std::collections::{HashMap, HashSet};
 
 pub(super) fn analyze(context: &Context<'_>, report: &mut Report) {
     let ledger = context.ledger;
