@@ -51,7 +51,7 @@ bounds! {
     "a reader keeps what it has read ahead until its turn, so a backlog is read about once";
 
     Rereads "disk reads for many clients",
-    Rule::Always("bytes of a log that were read and not sent: 100 times its size"),
+    Rule::Always("bytes of a log that were read and not sent: ten times its size"),
     "a reset or a new share session discards what was read ahead";
 
     StoreReads "reads from the store",

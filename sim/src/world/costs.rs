@@ -354,7 +354,7 @@ impl World {
         // A chunk, a tail, a client and each follower may have a read in flight.
         let readers = 2 + self.nodes.len() as u64;
         let (measure, times) =
-            if self.lively { (Measure::Rereads, 100) } else { (Measure::LoneRereads, readers) };
+            if self.lively { (Measure::Rereads, 10) } else { (Measure::LoneRereads, readers) };
         let scene = Scene { at: self.now, node: Some(node), log: Some(log) };
         self.meter.observe(measure, unsent, times * (size + LOG_BYTES_MORE), scene);
     }
