@@ -351,11 +351,13 @@ fn read(
     ctx.ledger.told_end(part, known, view.end)?;
     ctx.ledger.told_start(part, known, view.start, ctx.wall_ms)?;
     let records = view.records.into_iter().filter(|(at, _)| *at >= offset);
-    for (due, (at, id)) in (offset..).zip(records) {
-        if at != due || at >= view.end {
+    let mut due = offset;
+    for (at, id) in records {
+        if !ctx.ledger.is_next(part, due, at) || at >= view.end {
             let what = format!("{part:?}: read {at}, expected {due} below {}", view.end);
             return Err(Failure::new("consumer_view", what));
         }
+        due = at + 1;
         let sent = ctx.ledger.of(id).copied();
         if !sent.is_some_and(|sent| ctx.ledger.belongs(sent.part, part) && !sent.refused) {
             let what = format!("{id:?} is at offset {at} of {part:?}, but was sent as {sent:?}");

@@ -143,7 +143,12 @@ impl<'p> Client<'p> {
             return Some(*node);
         }
         let nodes = self.pair().nodes(side);
-        let any = self.below(nodes.into()) as u32;
+        // No client has the address of a machine that is not in the cluster.
+        let members = self.with(|pair| match pair.world(side) {
+            Some(world) => Vec::from_iter(world.ledger.fleet.members.iter().copied()),
+            None => Vec::from_iter(0..nodes),
+        });
+        let any = members[self.below(members.len() as u64) as usize];
         let node = match server {
             Server::Any => return Some(any),
             Server::Leader((topic, index)) => {

@@ -15,6 +15,10 @@ pub(super) fn draw(seed: u64, draft: &mut Draft) {
         if can_fill_link {
             own.fill(keys!(link = 250_000));
         }
+        // As in production, the narrowest link carries a block within the store's timeout.
+        if own.contains_key("link") && draft.limits.number("chunk_block_bytes") > Some(128 << 10) {
+            set!(draft.limits, chunk_block_bytes = 128 << 10);
+        }
         set!(own, rate = format!("{rate}/s"), timeout = "1s", backoff = "20ms");
         draft.load("replay", own);
     }

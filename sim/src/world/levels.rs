@@ -113,7 +113,9 @@ impl World {
             && levels.recovered.insert(me)
         {
             let may_have_it = !levels.were_raised.is_empty() && levels.were_upgraded.contains(&id);
-            let is_excused = may_have_it || self.scenario.image.is_some();
+            // Neither an image nor another cluster's directory was written at this level.
+            let is_foreign = self.scenario.image.is_some() || self.old_disks.has_foreign;
+            let is_excused = may_have_it || is_foreign;
             if !self.looks.entry(CHECK).or_default().excuses(is_excused)
                 && let Err(what) = check_directory(found)
             {

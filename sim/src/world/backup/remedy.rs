@@ -94,9 +94,12 @@ impl World {
         self.insist(STATEMENTS, |world| {
             let exit = world.command(CHECK)?;
             let found = exit.json();
-            // A copy is not given the object store.
+            // A copy is not given the object store, so it takes no recovery points either.
+            let expected = ["store_unusable", "recovery_point_old"];
             let is_healthy = found["ok"].is_boolean()
-                && items(&found["problems"]).iter().all(|one| one["kind"] == "store_unusable");
+                && items(&found["problems"])
+                    .iter()
+                    .all(|one| expected.iter().any(|kind| one["kind"] == *kind));
             Ok((!is_healthy).then(|| describe(CHECK, &exit)))
         })
     }
