@@ -269,6 +269,12 @@ impl Wanted {
         self.optional.iter().any(|name| name == check)
     }
 
+    /// Without the other rows of [`CHECKS`].
+    pub(crate) fn only(&self, name: &str) -> Wanted {
+        let names = CHECKS.iter().zip(&self.names).map(|(row, wanted)| *wanted && row.name == name);
+        Wanted { names: names.collect(), ..self.clone() }
+    }
+
     /// Reads the `[[check]]`s of a scenario. Unless they name rows of [`CHECKS`], all of those run.
     pub fn read(root: &Params<'_>) -> Result<Wanted, BadInput> {
         let mut wanted = Wanted::default();

@@ -1,7 +1,7 @@
 //! Check 21: share groups deliver each record until it is settled, and never afterwards.
 //!
 //! All rules but that of pauses compare the order of requests and responses, so they hold across
-//! leader epochs and need no clock. The auditor has drained each group before
+//! leader epochs and need no clock. Skipped records show only after the auditor has drained a group
 //! (`world/share_audit.rs`).
 
 use super::{Check, Looks};

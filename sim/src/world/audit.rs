@@ -65,6 +65,9 @@ impl Inbox {
 
 impl World {
     /// Waits for every broker, reads everything that clients know of, and runs every check.
+    ///
+    /// Each audit that produces, joins a group or injects a fault has its own fork. Those that only
+    /// read or wait share this world, and the restarts come after them.
     pub fn audit(&mut self) -> Result<(), Failure> {
         self.lively = false;
         self.recover()?;
@@ -81,7 +84,8 @@ impl World {
         });
         self.ledger.expiry.has_hit_producers = self.ledger.may_have_expired_producers(self.now);
         self.audit_image()?;
-        self.drain_share_groups()?;
+        self.audit_dead_letters()?;
+        self.audit_share_groups()?;
         self.audit_streams_groups()?;
         self.stop_replacing_dead_nodes()?;
         self.audit_store()?;
@@ -116,6 +120,8 @@ impl World {
         check::all(&scenario.checks, &self.ledger, &views, &mut self.looks)?;
         // Coordinators may have written records as they loaded their logs.
         self.in_fork(World::audit_group_records)?;
+        // Recovery must neither skip a record that is still owed, nor repeat a settled one.
+        self.audit_share_groups()?;
         // Only cold caches show what a backlog costs.
         self.in_counted_fork(&self.clone(), World::audit_share_resets)?;
         self.in_counted_fork(&at_rest, |fork| fork.audit_statements(&views))?;

@@ -5,11 +5,12 @@ use super::World;
 use super::audit::{CLOSED, PATIENCE};
 use super::auditor::{only, require};
 use super::share_costs::batches;
+use crate::check;
 use crate::failure::Failure;
 use crate::heap::MS;
-use crate::ledger::RecordId;
 use crate::ledger::shares::{Ack, Delivery, Letter, PartitionKey, Progress, Remains, Verdict};
 use crate::ledger::transactions::LogName;
+use crate::ledger::{RecordId, Views};
 use crate::load::committed::all_records;
 use crate::load::share::requests::{self, Acks, Offsets};
 use crate::load::{tables, wire};
@@ -53,8 +54,8 @@ impl World {
         all.filter(|(_, g)| g.configured_ms.is_some()).map(|(name, _)| name.clone()).collect()
     }
 
-    /// Drains every share group.
-    pub(super) fn drain_share_groups(&mut self) -> Result<(), Failure> {
+    /// Creates the dead letter queues that are still missing, and awaits their letters.
+    pub(super) fn audit_dead_letters(&mut self) -> Result<(), Failure> {
         for name in self.configured_share_groups() {
             self.find_group_coordinator(&name)?;
             let group = self.ledger.share_group(&name);
@@ -71,12 +72,30 @@ impl World {
             if let Some(queue) = &settings.queue {
                 self.await_letters(&name, queue)?;
             }
+        }
+        Ok(())
+    }
+
+    /// Drains and judges every share group in a fork, so that this world keeps its backlog.
+    pub(super) fn audit_share_groups(&mut self) -> Result<(), Failure> {
+        if self.configured_share_groups().is_empty() {
+            return Ok(());
+        }
+        self.in_counted_fork(&self.clone(), |fork| {
+            fork.drain_share_groups()?;
+            let wanted = fork.scenario.checks.only(CHECK);
+            check::all(&wanted, &fork.ledger, &Views::new(), &mut fork.looks)
+        })
+    }
+
+    fn drain_share_groups(&mut self) -> Result<(), Failure> {
+        for name in self.configured_share_groups() {
             let windows = self.ledger.share_group(&name).windows.iter();
             let logs: Vec<_> = windows.map(|(key, w)| (*key, (w.topic.clone(), key.1))).collect();
             for (key, log) in logs {
                 self.drain(&name, key, &log)?;
             }
-            if let Some(queue) = settings.queue {
+            if let Some(queue) = self.ledger.share_group(&name).settings.queue.clone() {
                 self.read_letters(&name, queue)?;
             }
         }

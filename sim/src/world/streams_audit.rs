@@ -26,8 +26,11 @@ impl World {
         for (name, topic) in self.ledger.groups.streams.clone() {
             let topic = self.ledger.topics[usize::from(topic.0)].clone();
             if self.serves_latest_level() {
-                self.find_group_coordinator(&name)?;
-                self.await_all_tasks(&name, &topic.name, 2 * topic.partitions as usize)?;
+                self.in_counted_fork(&self.clone(), |fork| {
+                    fork.find_group_coordinator(&name)?;
+                    fork.await_all_tasks(&name, &topic.name, 2 * topic.partitions as usize)?;
+                    fork.audit_group_records()
+                })?;
             }
         }
         Ok(())
