@@ -75,6 +75,7 @@ pub(crate) struct Transfer {
     /// False while the target catches up, true while it is elected.
     has_resigned: bool,
     is_urgent: bool,
+    began: Mono,
     due: Mono,
 }
 
@@ -257,8 +258,15 @@ impl Transfers {
         }
         let (epoch, due) =
             (successors.partitions.at(log).epoch().0, phase_due(successors, now, to));
-        let transfer =
-            Transfer { to, epoch, next_epoch: None, has_resigned: false, is_urgent, due };
+        let transfer = Transfer {
+            to,
+            epoch,
+            next_epoch: None,
+            has_resigned: false,
+            is_urgent,
+            began: now,
+            due,
+        };
         self.active.insert(log, transfer);
         ticking.wake(log);
         true
@@ -284,8 +292,15 @@ impl Transfers {
             return;
         }
         let (next_epoch, due) = (Some(next_epoch), phase_due(successors, now, to));
-        let transfer =
-            Transfer { to, epoch, next_epoch, has_resigned: false, is_urgent: false, due };
+        let transfer = Transfer {
+            to,
+            epoch,
+            next_epoch,
+            has_resigned: false,
+            is_urgent: false,
+            began: now,
+            due,
+        };
         self.active.insert(log, transfer);
     }
 
@@ -315,6 +330,11 @@ impl Transfers {
         if partition.leads().is_none_or(|epoch| epoch.0 != transfer.epoch) {
             return self.end(log);
         }
+        // The allowance for this node's syncs only prolongs the outage once its disk has stalled.
+        let is_late = is_late
+            || successors.health.is_stalled()
+                && now.ms_since(transfer.began) >= network_ms(successors.peers, transfer.to)
+                && successors.forced_successor(log).is_some();
         let end = replica.log().end();
         let target = replica.followers().iter().find(|follower| follower.id == transfer.to);
         let is_level = target.is_some_and(|follower| follower.ack.held == Some(end));
@@ -410,7 +430,11 @@ impl Transfers {
 
 /// When the phase of a transfer that begins now times out.
 fn phase_due(successors: Successors<'_>, now: Mono, to: ReplicaId) -> Mono {
-    let Successors { peers, health, .. } = successors;
-    let slow_ticks = 4 * health.sync_ticks() + 2 * peers.round_trip(to.node) + peers.margin();
-    now.after_ms(PHASE_MS + u64::from(slow_ticks) * TICK_MS)
+    let syncs_ms = 4 * u64::from(successors.health.sync_ticks()) * TICK_MS;
+    now.after_ms(network_ms(successors.peers, to) + syncs_ms)
+}
+
+/// How long a phase may take with fast disks.
+fn network_ms(peers: &Peers, to: ReplicaId) -> u64 {
+    PHASE_MS + u64::from(2 * peers.round_trip(to.node) + peers.margin()) * TICK_MS
 }
