@@ -10,7 +10,7 @@ const RELAPSING_OUTAGES: u32 = 3;
 pub(super) enum Service {
     #[default]
     InSync,
-    /// It runs, but is starting or missing from most of its ISRs.
+    /// It runs, but is starting, stopping or missing from most of its ISRs.
     Behind,
     /// Its disk or its workers hang.
     Stalled,

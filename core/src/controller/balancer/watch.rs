@@ -53,10 +53,10 @@ impl Seen {
         match self.condition {
             _ if !self.is_up => Service::Down,
             Some(Condition::Stalled) => mutant!(Z10, Service::Stalled, Service::InSync),
-            Some(Condition::DiskFull) if is_hung => Service::Stalled,
+            Some(Condition::DiskFull | Condition::Stopping) if is_hung => Service::Stalled,
             // The goal of disk space relieves it, with fewer copies.
             Some(Condition::DiskFull) => Service::InSync,
-            Some(Condition::Lagging) => Service::Behind,
+            Some(Condition::Lagging | Condition::Stopping) => Service::Behind,
             _ if count.out_of_sync > tolerated => Service::Behind,
             _ => Service::InSync,
         }
