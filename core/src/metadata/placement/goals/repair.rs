@@ -183,14 +183,23 @@ impl Planner {
         (is_there && rank > 0).then_some(if is_last_resort { RANKS - rank } else { rank })
     }
 
-    /// Moves a replica off the fullest of a partition's disks.
+    /// Moves a replica off one of a partition's full disks, the fullest first. Only another one's
+    /// rack may have room.
     pub(super) fn shed(&mut self, p: usize, is_last_resort: bool) {
+        let mut full = self.layout.replicas(p).to_vec();
+        full.retain(|node| self.has_to_shed(*node));
+        full.sort_by_key(|node| self.layout.fill(*node, 0));
+        while let Some(from) = full.pop()
+            && !self.shed_from(p, from, is_last_resort)
+        {}
+    }
+
+    /// Returns whether a move is planned.
+    fn shed_from(&mut self, p: usize, from: usize, is_last_resort: bool) -> bool {
         let (config, replicas) = (self.rules.config, self.layout.replicas(p).to_vec());
-        let full = replicas.iter().copied().filter(|node| self.has_to_shed(*node));
-        let Some(from) = full.max_by_key(|node| self.layout.fill(*node, 0)) else { return };
         let (bytes, need) = (i128::from(self.layout.bytes(p)), self.layout.need(p));
         if is_last_resort != (bytes > 2 * self.layout.excess(from, config.disk_goal_percent())) {
-            return;
+            return false;
         }
         let (fill, now) =
             (self.layout.fill(from, 0), self.layout.neighbours(&replicas, from, from));
@@ -241,6 +250,7 @@ impl Planner {
                 *gravest = Some(gravest.map_or(obstacle, |other| other.min(obstacle)));
             }
         }
+        target.is_ok()
     }
 
     pub(super) fn end_shedding(&mut self) {

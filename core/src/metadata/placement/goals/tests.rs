@@ -192,6 +192,16 @@ fn a_disk_is_relieved_beside_other_faults() {
 }
 
 #[test]
+fn a_disk_is_relieved_although_a_fuller_one_has_no_target_in_its_rack() {
+    let mut cluster = Cluster::new();
+    for (node, rack) in cluster.nodes.iter_mut().zip(["a", "b", "c", "a", "b"]) {
+        node.rack = Some(rack.into());
+    }
+    cluster.fill(0, 85).fill(2, 88);
+    assert_eq!(cluster.plan(), "312 disk_space, no_space");
+}
+
+#[test]
 fn a_pin_is_reported_beside_a_lack_of_space_if_its_partition_would_fit() {
     use Obstacle::{NoSpace, Pinned};
     for (bytes, expected) in [(50, vec![NoSpace, Pinned]), (200, vec![NoSpace])] {
