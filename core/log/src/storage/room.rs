@@ -141,8 +141,8 @@ impl Storage {
         // space.
         self.space.full &= self.space.waits() || !self.store_rests();
         let refused = self.space.full || self.journal.is_refused();
-        self.space.read_only =
-            free < wanted || refused || mutant!(L06, false, self.space.read_only);
+        let is_short = free < wanted || refused;
+        self.space.read_only = mutant!(L06, is_short, is_short || self.space.read_only);
         self.journal.set_short_of_space(free < wanted);
         self.space.has_reserve = free > reserve / 2 && !refused;
         self.space.look_at.take_if(|at| *at <= now.mono || !self.space.read_only);
