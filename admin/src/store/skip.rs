@@ -10,7 +10,7 @@ use anyhow::{Result, bail, ensure};
 use clap::Args;
 use serde_json::json;
 use sordini_client::time::rfc3339;
-use sordini_core::base::store_status::{FindingKind, StoreCommand, StoreReply};
+use sordini_core::base::store_status::{Finding, FindingKind, StoreCommand, StoreReply};
 
 /// For the help text.
 pub const EXAMPLES: &str = "\
@@ -54,7 +54,13 @@ pub fn run(args: &SkipArgs) -> Result<()> {
     let StoreReply::Chunk { key, range } = reply else {
         bail!("expected a chunk from the controller, got {reply:?}");
     };
-    let loss = find_loss(&mut session, &key)?;
+    let found = findings(&mut session)?;
+    let loss = find_loss(&found, &key);
+    let is_corrupt = found.iter().any(|one| {
+        (one.kind, &one.topic, one.partition) == (FindingKind::CorruptRecords, topic, partition)
+            && one.from < range.to
+            && range.from < one.to
+    });
     let is_lost = loss.is_some();
     let ranges = std::slice::from_ref(&range);
     let starts = session.cluster.with_retries(session.timeout, |c| local_starts(c, ranges))?;
@@ -68,7 +74,7 @@ pub fn run(args: &SkipArgs) -> Result<()> {
         size(range.bytes),
         time.unwrap_or_default()
     ))?;
-    if let Some(detail) = &loss {
+    if let Some(detail) = loss {
         session.say(&format!("{}\n", visible(detail)))?;
     }
     // The reply has no field for them.
@@ -76,8 +82,14 @@ pub fn run(args: &SkipArgs) -> Result<()> {
     let except = if has_remnants { ", except those that older chunks have" } else { "" };
     let plan = json!({ "key": key, "topic": topic, "partition": partition, "lost": is_lost,
                        "start_offset": range.from, "end_offset": range.to, "bytes": range.bytes,
-                       "max_timestamp": range.max_timestamp });
+                       "max_timestamp": range.max_timestamp, "corrupt_on_disk": is_corrupt });
     let mut execute = || -> Result<bool> {
+        ensure!(
+            !(is_local && is_corrupt) || args.force,
+            "the leader still has these records, but some are corrupt on a replica, which can \
+             block their upload. Nothing was changed. `sordini cluster check` names the remedy for \
+             the corrupt ones, and --force gives up the whole chunk"
+        );
         ensure!(
             !is_local || args.force,
             "the leader still has these records, and uploads them again if their chunk is lost, so \
@@ -95,7 +107,7 @@ pub fn run(args: &SkipArgs) -> Result<()> {
         // This has the controller read the chunk again, if the question was open for long.
         session.run(command(None))?;
         ensure!(
-            args.force || find_loss(&mut session, &key)?.is_some(),
+            args.force || find_loss(&findings(&mut session)?, &key).is_some(),
             "the chunk is no longer reported as lost, so nothing was changed. Check `sordini store \
              status`"
         );
@@ -105,10 +117,13 @@ pub fn run(args: &SkipArgs) -> Result<()> {
     session.finish(plan, outcome, &format!("skipped {what}{except}"))
 }
 
-/// What the controller reports about a lost chunk.
-fn find_loss(session: &mut Session, key: &str) -> Result<Option<String>> {
+fn findings(session: &mut Session) -> Result<Vec<Finding>> {
     let survey = session.cluster.with_retries(session.timeout, survey::take)?;
-    let mut findings = survey.statuses.into_iter().flat_map(|status| status.findings);
-    let loss = findings.find(|one| one.kind == FindingKind::LostChunk && one.detail.contains(key));
-    Ok(loss.map(|loss| loss.detail))
+    Ok(survey.statuses.into_iter().flat_map(|status| status.findings).collect())
+}
+
+/// What the controller reports about a lost chunk.
+fn find_loss<'a>(findings: &'a [Finding], key: &str) -> Option<&'a str> {
+    let mut losses = findings.iter().filter(|one| one.kind == FindingKind::LostChunk);
+    losses.find(|one| one.detail.contains(key)).map(|one| one.detail.as_str())
 }

@@ -87,7 +87,10 @@ impl World {
             match remedy.action {
                 Action::MoveStore => return self.move_store(&line, announced),
                 Action::SkipChunk => {
-                    let exit = self.command(&format!("{line} --yes"))?;
+                    let mut exit = self.command(&format!("{line} --yes"))?;
+                    if exit.code != 0 && exit.json()["corrupt_on_disk"] == true {
+                        exit = self.command(&format!("{line} --yes --force"))?;
+                    }
                     let plan = exit.json();
                     announced.extend(Records::read(&plan));
                     let key = plan["key"].as_str().unwrap_or_default();
