@@ -167,7 +167,15 @@ fn an_overtaking_or_recreated_source_fails_the_partition_and_keeps_the_copy() {
     has(&new.refused("mirror start old --wait"), &["incomplete: clicks-0 has failed"]);
     has(&new.refused("mirror delete old"), &["still read-only copies"]);
     assert_eq!((new.records("orders"), new.records("clicks").len()), (copied, 5));
-    new.ok("mirror resume old clicks --skip");
+    let remedies = |topic| new.mirrored(topic)["failures"][0]["remedies"].clone();
+    assert_eq!(
+        remedies("orders"),
+        json!([
+            { "action": "keep_copy", "command": "mirror stop old orders" },
+            { "action": "copy_again", "command": "topic delete orders" },
+        ])
+    );
+    new.ok(&format!("{} --skip", remedies("clicks")[0]["command"].as_str().expect("a command")));
     until("the skip", || {
         parsed(&text(&new.run("consume clicks --json", "").stdout)) == old.records("clicks")
     });

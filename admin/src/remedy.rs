@@ -1,9 +1,10 @@
 //! What an operator can do about a problem that does not pass by itself. `--json` shows it, and the
-//! simulator's operator acts on nothing else.
+//! simulator's operator follows it.
 
 use crate::topic::SOURCE_TOPIC;
 use serde::{Deserialize, Serialize};
 use sordini_core::base::balance::{Blocked, Obstacle};
+use sordini_core::base::mirror::Cause;
 use sordini_core::metadata::is_internal;
 use sordini_core::metadata::settings::DELETION_PROTECTION;
 use sordini_wire::message::describe_configs::DescribeConfigsResourceResult;
@@ -39,6 +40,12 @@ pub enum Action {
     Restore,
     /// Delete a mirror's copy, so that it is copied afresh. What its source no longer has is lost.
     CopyAgain,
+    /// Let a mirror go on without the records that its source has deleted. It needs `--skip`.
+    SkipRecords,
+    /// Remove the cause that the message names, and resume a mirror's topic.
+    ResumeMirror,
+    /// Make a mirror's copy writable without its source. It needs `--force`.
+    KeepCopy,
 }
 
 /// An action, and the command for it.
@@ -79,6 +86,22 @@ impl Action {
 }
 
 impl Remedy {
+    /// The alternatives for a mirror's failed partition. One that deletes the copy is never first.
+    pub fn for_mirror(mirror: &str, topic: &str, cause: Cause) -> Vec<Remedy> {
+        // Unlike a backslash, brackets need no quotes.
+        let pattern = topic.replace('.', "[.]");
+        let resume = format!("mirror resume {mirror} {pattern}");
+        let keep = Action::KeepCopy.by(format!("mirror stop {mirror} {pattern}"));
+        let again = Remedy::copy_again(topic, &[]);
+        match cause {
+            Cause::Diverged | Cause::Truncated | Cause::Recreated => vec![keep, again],
+            Cause::Deleted => vec![keep],
+            Cause::Overtaken => vec![Action::SkipRecords.by(resume)],
+            Cause::Tombstones => vec![Action::SkipRecords.by(resume), again],
+            _ => vec![Action::ResumeMirror.by(resume)],
+        }
+    }
+
     /// Deletes the records before an offset. `configs` are the topic's, as far as they are known.
     pub(crate) fn trim(
         (topic, partition): (&str, i32),

@@ -3,10 +3,12 @@
 use super::session::{Patterns, Session, named, no_mirror, seconds, topics};
 use crate::connect::BrokerArg;
 use crate::output::{cell, count, json_text, print, size, table, visible};
+use crate::remedy::Remedy;
 use anyhow::{Result, ensure};
 use clap::Args;
 use sordini_client::admin::mirror::{
-    self, Failure, MirrorStatus, Note, Phase, Severity, TopicStatus, has_left_fence, json,
+    self, Failure, MirrorOverview, MirrorStatus, Note, Phase, Severity, TopicStatus,
+    has_left_fence, json,
 };
 use std::collections::BTreeMap;
 
@@ -39,7 +41,7 @@ pub fn run(args: &DescribeArgs) -> Result<()> {
         ensure!(!overview.mirrors.is_empty(), no_mirror(name));
     }
     if args.json {
-        return Ok(print(&json_text(json::overview(&overview)))?);
+        return Ok(print(&json_text(with_remedies(&overview)))?);
     }
     let mut parts: Vec<String> = overview.mirrors.iter().map(mirror).collect();
     if parts.is_empty() {
@@ -51,6 +53,20 @@ pub fn run(args: &DescribeArgs) -> Result<()> {
         parts.push(format!("{table}These take no writes until `sordini mirror unfence`.\n"));
     }
     Ok(print(&parts.join("\n"))?)
+}
+
+fn with_remedies(overview: &MirrorOverview) -> serde_json::Value {
+    let mut all = json::overview(overview);
+    for (m, mirror) in overview.mirrors.iter().enumerate() {
+        for (t, topic) in mirror.topics.iter().enumerate() {
+            for (f, failure) in topic.failures.iter().enumerate() {
+                all["mirrors"][m]["topics"][t]["failures"][f]["remedies"] = serde_json::json!(
+                    Remedy::for_mirror(&mirror.name, &topic.topic, failure.cause)
+                );
+            }
+        }
+    }
+    all
 }
 
 fn mirror(status: &MirrorStatus) -> String {

@@ -10,6 +10,8 @@ use crate::scenario::Mirroring;
 use crate::world::command::describe;
 use bytes::{BufMut, Bytes, BytesMut};
 use serde_json::Value;
+use sordini_admin::remedy::{Action, Remedy};
+use sordini_core::base::mirror::TopicStatus;
 use sordini_wire::api::{ApiKey, request_header_version, response_header_version};
 use sordini_wire::message::Message;
 use sordini_wire::message::header::RequestHeader;
@@ -132,4 +134,11 @@ pub(super) fn refute(line: &str, exit: &Exit, reason: Option<&str>) -> Result<()
         }
         None => Ok(()),
     }
+}
+
+/// The command that `mirror describe` offers for a topic's first failure, with its consent.
+pub(super) fn offered(mirror: &str, topic: &TopicStatus, wanted: Action) -> Option<String> {
+    let all = Remedy::for_mirror(mirror, &topic.topic, topic.failures.first()?.cause);
+    let command = all.into_iter().find(|remedy| remedy.action == wanted)?.command?;
+    Some(if wanted == Action::SkipRecords { command + " --skip" } else { command })
 }

@@ -11,13 +11,14 @@ mod rights;
 
 use super::calls::{CREDENTIALS, Outage};
 use super::client::Client;
-use super::commands::refute;
+use super::commands::{offered, refute};
 use super::history::{LATE, LEDGERS, PLACES, PLAIN, TABLE, TRIMMED};
 use super::tasks::join;
 use super::{Side, audit, kafka, standby, workload};
 use crate::failure::Failure;
 use crate::heap::MS;
 use crate::scenario::{Ending, Mirroring};
+use sordini_admin::remedy::Action;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::base::mirror::{Cause, Fence, MirrorCommand, MirrorReply, MirrorStatus};
 use sordini_core::base::mirror::{Phase, TopicStatus};
@@ -260,28 +261,30 @@ impl Operator<'_> {
             Cause::Deleted => pair.old.is_some(),
             _ => false,
         });
-        match first.cause {
+        // Only the table has tombstones, so the others lose nothing by skipping.
+        let again = offered(NAME, topic, Action::CopyAgain);
+        let skip = offered(NAME, topic, Action::SkipRecords)
+            .filter(|_| again.is_none() || place == Some(LEDGERS[1]));
+        match (skip, again) {
             _ if !has_cause => {
                 return Err(failure(format!(
                     "{} has failed without a cause: {first}",
                     topic.topic
                 )));
             }
-            Cause::Deleted => {}
+            (None, None) => {}
             _ if self.is_stopping || self.client.pair().calls.is_source_lost => {}
-            // Only the table has tombstones, so the others lose nothing by skipping.
-            cause if cause == Cause::Overtaken || place == Some(LEDGERS[1]) => {
-                let line = format!("mirror resume {NAME} {} --skip --timeout 1", topic.topic);
-                self.client.run(self.side, &line).await?;
+            (Some(skip), _) => {
+                _ = self.client.run(self.side, &format!("{skip} --timeout 1")).await?
             }
-            _ => {
+            (None, Some(again)) => {
                 self.client.with(|pair| {
                     pair.history.has_recopied |= topic.topic == PLAIN;
                     pair.history.has_tombstones = false;
                 });
                 // The command names the topic, so a delayed request could hit the next copy.
                 if self.client.with(|pair| claims::is_calm(pair)) {
-                    self.client.run(self.side, &format!("topic delete {}", topic.topic)).await?;
+                    self.client.run(self.side, &again).await?;
                 } else {
                     admin::delete_topic(&mut self.client, self.side, topic.id).await;
                 }

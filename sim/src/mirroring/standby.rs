@@ -4,12 +4,13 @@
 //! then judge the first topic's copy, and again after its clients have moved there.
 
 use super::client::Client;
-use super::commands::{DIFFERENCES, findings, is_of_kind};
+use super::commands::{DIFFERENCES, findings, is_of_kind, offered};
 use super::operator::admin;
 use super::{Pair, Shared, Side, Tasks};
 use crate::failure::Failure;
 use crate::world::World;
 use crate::world::command::describe;
+use sordini_admin::remedy::Action;
 use sordini_core::base::mirror::{Cause, MirrorStatus, TopicStatus};
 
 pub(super) const NAME: &str = "standby";
@@ -38,11 +39,11 @@ async fn look(client: &mut Client<'_>, first: &str) -> Result<MirrorStatus, Fail
         lines.push(format!("mirror create {NAME} {}", client.source(Side::Old)));
         lines.push(format!("mirror start {NAME} {PATTERN}"));
     }
-    for TopicStatus { topic, failures, .. } in &status.topics {
+    for one @ TopicStatus { topic, failures, .. } in &status.topics {
         match failures.first().map(|failure| failure.cause) {
             None | Some(Cause::Deleted) => {}
-            Some(Cause::Overtaken) => lines.push(format!("mirror resume {NAME} {topic} --skip")),
-            Some(_) if topic != first => lines.push(format!("topic delete {topic}")),
+            Some(Cause::Overtaken) => lines.extend(offered(NAME, one, Action::SkipRecords)),
+            Some(_) if topic != first => lines.extend(offered(NAME, one, Action::CopyAgain)),
             Some(_) => {
                 let what = format!("{topic} has failed without a cause: {}", failures[0]);
                 return Err(Failure::new("mirror_live", what));
