@@ -316,7 +316,8 @@ pub fn idle(looks: &AllLooks, only_clusters: bool) -> Vec<&'static str> {
     let inline =
         inline.into_iter().chain([RESTORED, COPIES, QUORUMS, INDEXES, REPORTED, TIERS, KEPT]);
     let names = CHECKS.iter().map(|check| check.name).chain(inline);
-    let names = names.chain([ADVANCES, REMEDIED]).chain(OPTIONAL);
+    let names = names.chain([ADVANCES, REMEDIED, COSTS, HEALS]).chain(OPTIONAL);
+    let names = names.chain(["statements_true", "repair_explained", "balance_settles"]);
     let is_idle = |name| looks.get(name).is_none_or(|looks: &Looks| looks.judged == 0);
     names.filter(|name| !is_excluded(*name) && is_idle(*name)).collect()
 }

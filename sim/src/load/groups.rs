@@ -276,7 +276,11 @@ impl Load for Member {
             HeartbeatRequest::API_KEY => {
                 let heard: HeartbeatResponse = wire::decoded(answer, asked.version)?;
                 if heard.error_code == 0 {
-                    self.membership.allow_undone_eviction(ctx, self.timeout_ms());
+                    self.membership.allow_undone_eviction(
+                        ctx,
+                        self.timeout_ms(),
+                        self.group >= MIXED,
+                    );
                     self.membership.renew(asked);
                     self.membership.beat(ctx, asked, (self.group, self.generation), true);
                     self.membership.confirm(ctx, asked, self.group, &self.id);
@@ -501,7 +505,7 @@ impl Member {
         if synced.error_code != 0 {
             return self.told(ctx, asked, synced.error_code);
         }
-        self.membership.allow_undone_eviction(ctx, self.timeout_ms());
+        self.membership.allow_undone_eviction(ctx, self.timeout_ms(), self.group >= MIXED);
         self.membership.confirm(ctx, asked, self.group, &self.id);
         self.membership.beat(ctx, asked, (self.group, self.generation), false);
         self.waits_since = None;

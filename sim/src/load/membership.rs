@@ -164,11 +164,17 @@ impl Membership {
 
     /// As in Kafka, a classic member's eviction is stored only with the next generation. So a
     /// member whose timeout passed before a failover may have been absent, and be a member again.
-    pub fn allow_undone_eviction(&mut self, ctx: &mut ClientContext<'_>, timeout_ms: u64) {
-        let failover_at = ctx.ledger.causes.failover_at;
-        let may_be_undone = self.proof.is_some_and(|(_, confirmed)| confirmed < failover_at)
-            && self.safe_until(ctx, timeout_ms) <= failover_at;
-        if ctx.ledger.tolerates("an eviction that a failover may have undone", may_be_undone) {
+    /// A group with both protocols takes any member ID back, at any time.
+    pub fn allow_undone_eviction(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        timeout_ms: u64,
+        is_mixed: bool,
+    ) {
+        let undone_at = if is_mixed { ctx.now } else { ctx.ledger.causes.failover_at };
+        let may_be_undone = self.proof.is_some_and(|(_, confirmed)| confirmed < undone_at)
+            && self.safe_until(ctx, timeout_ms) <= undone_at;
+        if ctx.ledger.tolerates("an eviction that may have been undone", may_be_undone) {
             self.proof = None;
         }
     }

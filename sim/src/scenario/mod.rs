@@ -212,6 +212,12 @@ impl Scenario {
         self.seed.map_or(0..self.seeds, |seed| seed..seed + 1)
     }
 
+    /// Whether a setting has this text. Comments and the title do not count.
+    pub(crate) fn mentions(&self, text: &str) -> bool {
+        let is_prose = |line: &str| line.starts_with('#') || line.starts_with("title");
+        self.text.lines().any(|line| !is_prose(line) && line.contains(text))
+    }
+
     /// Reads a scenario. `file` is only for errors and reports.
     pub fn parse(file: &str, text: &str) -> Result<Scenario, BadInput> {
         let source = Source { file, text };

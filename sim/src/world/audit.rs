@@ -39,6 +39,9 @@ pub(super) struct Inbox {
     broken: bool,
 }
 
+/// The checks that fail if a topic is deleted while it is read.
+const UNREAD: [&str; 3] = ["legal_answers", "liveness", CLOSED];
+
 impl Inbox {
     pub fn receive(&mut self, bytes: Bytes) {
         self.splitter.push(BytesMut::from(&bytes[..]));
@@ -67,22 +70,14 @@ impl World {
     /// Waits for every broker, reads everything that clients know of, and runs every check.
     ///
     /// Each audit that produces, joins a group or injects a fault has its own fork. Those that only
-    /// read or wait share this world, and the restarts come after them.
+    /// read or wait share this world, and the restarts come after them. Full disks and missing dead
+    /// letter queues are remedied for all, since nothing comes to rest before that.
     pub fn audit(&mut self) -> Result<(), Failure> {
         self.lively = false;
         self.recover()?;
         self.stop_balancing()?;
-        // A disk that cannot take a checkpoint tries again for ever, and never comes to rest.
         self.add_requested_space()?;
-        // An answer that waited for no sync may have come before its batch can be read.
-        let synced = |world: &World| world.nodes.iter().all(|node| !node.up || node.has_synced());
-        self.run_until(PATIENCE, "liveness", "the sync of acknowledged writes", synced)?;
-        let views = self.views(None)?;
-        let wall_ms = self.wall_ms();
-        views.iter().for_each(|(part, view)| {
-            self.ledger.found_start(*part, view.start, wall_ms);
-        });
-        self.ledger.expiry.has_hit_producers = self.ledger.may_have_expired_producers(self.now);
+        let views = self.read_everything()?;
         self.audit_image()?;
         self.audit_dead_letters()?;
         self.audit_share_groups()?;
@@ -128,11 +123,33 @@ impl World {
         // These begin before the restarts, which would cure a stale cache or a lost timer.
         let audits = [
             World::audit_share_resets,
+            World::audit_new_share_group,
             World::audit_tombstones,
             World::audit_replays,
             World::audit_disk_pressure,
         ];
         audits.into_iter().try_for_each(|audit| self.in_counted_fork(&at_rest, audit))
+    }
+
+    /// Judges what the clients of a fork were told, once they have finished.
+    pub(super) fn audit_ledger(&mut self) -> Result<(), Failure> {
+        self.converge_with_operator(self.scenario.checks.converged_within)?;
+        self.recover()?;
+        let views = self.read_everything()?;
+        check::all(&self.scenario.checks, &self.ledger, &views, &mut self.looks)
+    }
+
+    fn read_everything(&mut self) -> Result<Views, Failure> {
+        // An answer that waited for no sync may have come before its batch can be read.
+        let synced = |world: &World| world.nodes.iter().all(|node| !node.up || node.has_synced());
+        self.run_until(PATIENCE, "liveness", "the sync of acknowledged writes", synced)?;
+        let views = self.views(None)?;
+        let wall_ms = self.wall_ms();
+        views.iter().for_each(|(part, view)| {
+            self.ledger.found_start(*part, view.start, wall_ms);
+        });
+        self.ledger.expiry.has_hit_producers = self.ledger.may_have_expired_producers(self.now);
+        Ok(views)
     }
 
     /// Reads every partition that clients know of; with `known`, only the last records of those, which a recovery has to do with.
@@ -187,7 +204,7 @@ impl World {
                     let from = tail(known, part);
                     let view = self.view(&mut conn, &text, part, wire::by_value, from);
                     // What was on its way when nobody asked any more may have deleted it.
-                    if view.is_err()
+                    if view.as_ref().is_err_and(|failure| UNREAD.contains(&failure.check))
                         && one.may_be_gone
                         && self.id_of(&mut conn, &text)? != Some(one.id)
                     {
@@ -399,15 +416,18 @@ impl World {
             let (node, facts) = (self.links.find(*conn).map(|link| link.node), self.facts.len());
             let response = self.ask(*conn, request, version, key);
             let is_closed = response.as_ref().is_err_and(|e| e.check == CLOSED);
-            let deposed = self.facts[facts..]
-                .iter()
-                .any(|(.., fact)| matches!(fact, Fact::Leads { epoch: None, .. }));
+            let deposed = self.was_deposed_since(facts);
             match node {
                 Some(node) if is_closed && deposed => *conn = self.connect(None, node),
                 _ => return response,
             }
         }
         Err(Failure::new("liveness", "leaders keep changing during the audit"))
+    }
+
+    /// Whether a leader has stepped down since there were so many facts.
+    pub(super) fn was_deposed_since(&self, facts: usize) -> bool {
+        self.facts[facts..].iter().any(|(.., fact)| matches!(fact, Fact::Leads { epoch: None, .. }))
     }
 
     /// Sends a request and waits for its answer.

@@ -181,6 +181,9 @@ impl World {
                     began = self.now;
                     continue;
                 }
+                if unmet.is_none() && self.layout().is_some_and(|all| all.has_offline_move()) {
+                    return Ok(()); // `repair_explained` demands its remedy
+                }
                 let (from, to) = (began / MS, self.now / MS);
                 let moving = || Failure::new(SETTLES, self.balancing.decisions.describe_last());
                 let Failure { check, what, .. } = unmet.unwrap_or_else(moving);

@@ -388,10 +388,21 @@ impl World {
         if self.looks.entry(COSTS).or_default().excuses(self.scenario.image.is_some()) {
             return Ok(());
         }
-        let costs = self.costs();
-        let is_exceeded = |[peak, ..]: &[Peak; 3]| peak.spent > peak.allowed;
-        let Some(row) = costs.peaks.iter().position(is_exceeded) else { return Ok(()) };
-        let (bound, Peak { spent, allowed, .. }) = (&BOUNDS[row], costs.peaks[row][0]);
+        self.judge_costs(self.costs().peaks.map(|[peak, ..]| peak))
+    }
+
+    /// The same for the bounds that hold at every moment, and thus at the end of any fork.
+    pub(super) fn audit_peaks(&self) -> Result<(), Failure> {
+        match self.scenario.image {
+            Some(_) => Ok(()),
+            None => self.judge_costs(self.meter.peaks.map(|(peak, _)| peak)),
+        }
+    }
+
+    fn judge_costs(&self, peaks: [Peak; BOUNDS.len()]) -> Result<(), Failure> {
+        let is_exceeded = |peak: &Peak| peak.spent > peak.allowed;
+        let Some(row) = peaks.iter().position(is_exceeded) else { return Ok(()) };
+        let (bound, Peak { spent, allowed, .. }) = (&BOUNDS[row], peaks[row]);
         let Scene { at, node, log } = self.meter.peaks[row].1;
         let node = node.map(|node| format!(" on node {node} at {} ms", at / MS));
         let log = log.map(|log| format!(" in {}", self.partition_name(log)));

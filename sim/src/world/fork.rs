@@ -39,6 +39,7 @@ impl World {
         fork.stall_records(None); // a migration's operator, who would end that, is not forked
         let original = std::mem::replace(self, fork);
         check(self)?;
+        self.audit_peaks()?;
         let mut fork = std::mem::replace(self, original);
         self.take_statistics(&mut fork);
         self.hash.number(fork.hash.finish());

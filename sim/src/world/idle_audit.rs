@@ -23,19 +23,16 @@ const CLEANINGS_MAX: u32 = 12;
 const FILLER_BYTES: usize = 500;
 
 impl World {
-    /// Caches with a short lifetime are empty after a rest.
-    pub(super) fn audit_caches(&self) -> Result<(), Failure> {
-        let held = |node: &Node| node.shard.node().storage().levels().cached_bytes;
-        let keeps = |node: &&Node| node.listening && held(node) > 0;
-        // A throttled cleaner may have just committed a pass.
-        let is_idle = self.time_since_cleaning() > 2 * SECOND;
-        match self.nodes.iter().find(keeps).filter(|_| is_idle) {
-            Some(node) if self.scenario.storage.cache_age_ms_max <= 1000 => {
-                let what = format!("node {} is idle, and caches {} bytes", node.id, held(node));
-                Err(Failure::new("resources", what))
-            }
-            _ => Ok(()),
+    /// Caches with a short lifetime become empty, also after a node's own last write.
+    pub(super) fn audit_caches(&mut self) -> Result<(), Failure> {
+        let is_empty = |node: &Node| node.shard.node().storage().levels().cached_bytes == 0;
+        let are_empty = |world: &World| world.nodes.iter().all(|n| !n.listening || is_empty(n));
+        if self.scenario.storage.cache_age_ms_max > 1000 || are_empty(self) {
+            return Ok(());
         }
+        self.in_fork(|fork| {
+            fork.run_until(PATIENCE, "resources", "the expiry of caches", are_empty)
+        })
     }
 
     /// No segment lies wholly below the log start offset, unless it is the active one.

@@ -88,8 +88,7 @@ impl World {
         let hung = self.nodes[node as usize].shard.node().me();
         let voters: Vec<NodeId> = members.voters.iter().map(|voter| voter.node).collect();
         // An operator may remove the node. A mirror's commands may have left a probe to reuse.
-        let has_operator =
-            self.scenario.text.contains("operator") || self.scenario.mirror.is_some();
+        let has_operator = self.scenario.mentions("operator") || self.scenario.mirror.is_some();
         if !voters.contains(&hung) || has_operator {
             return Ok(());
         }

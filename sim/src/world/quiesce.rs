@@ -71,10 +71,10 @@ impl World {
         let rest_ends = end;
         let awaits_cleaner = self.ledger.intervals.cleaner_ms.is_some();
         // A read gets time to complete, also one that a slow disk has begun before it was healed.
-        // A leaked one never does.
+        // So does a share window, whose messages may still be lost. What has leaked stays.
+        let is_busy = |n: &Node| n.shard.node().reads() > 0 || n.shard.snapshot().share_memory > 0;
         let grace = |world: &World| {
-            let is_reading = world.nodes.iter().any(|n| n.up && n.shard.node().reads() > 0);
-            if is_reading { patience } else { 0 }
+            if world.nodes.iter().any(|node| node.up && is_busy(node)) { patience } else { 0 }
         };
         while self.next().is_some_and(|(at, _)| at <= end || at <= end + grace(self)) {
             self.step()?;

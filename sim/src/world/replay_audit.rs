@@ -44,7 +44,7 @@ enum Stop {
 
 impl From<Failure> for Stop {
     fn from(failure: Failure) -> Stop {
-        if failure.check == CLOSED { Stop::Excused } else { Stop::Failed(failure) }
+        Stop::Failed(failure)
     }
 }
 
@@ -73,13 +73,16 @@ impl World {
         let plans = scenario.loads.iter().filter_map(|spec| spec.load.replay());
         for (n, plan) in plans.filter(|_| scenario.broker.remote.is_writable()).enumerate() {
             let (topic, local_topic) = (format!("replayed-{n}"), format!("beside-{n}"));
-            let node = self.home(0);
+            let (node, facts) = (self.home(0), self.facts.len());
             let result = Replay { world: self, plan, node, topic, local_topic, delivered: 0 }.run();
             self.store.link.rates.remove(&LINK);
-            if let Err(Stop::Failed(failure)) = result {
+            self.looks.entry(REPLAYS).or_default().excuses(result.is_err());
+            let may_close = self.was_deposed_since(facts) || self.has_harmed_a_disk();
+            if let Err(Stop::Failed(failure)) = result
+                && !(failure.check == CLOSED && may_close)
+            {
                 return Err(failure);
             }
-            self.looks.entry(REPLAYS).or_default().excuses(result.is_err());
         }
         Ok(())
     }

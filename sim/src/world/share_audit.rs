@@ -1,14 +1,16 @@
 //! The final audit of share groups: a last member accepts whatever is left, until the lag is 0.
 //! The partitions and dead letter queues are then read for the check `shares`.
 
-use super::World;
 use super::audit::{CLOSED, PATIENCE};
 use super::auditor::{only, require};
 use super::share_costs::batches;
+use super::{Node, World};
 use crate::check;
 use crate::failure::Failure;
 use crate::heap::MS;
-use crate::ledger::shares::{Ack, Delivery, Letter, PartitionKey, Progress, Remains, Verdict};
+use crate::ledger::shares::{
+    Ack, Delivery, Letter, PartitionKey, Progress, Remains, Settings, Verdict,
+};
 use crate::ledger::transactions::LogName;
 use crate::ledger::{RecordId, Views};
 use crate::load::committed::all_records;
@@ -26,12 +28,14 @@ use sordini_wire::message::delete_groups::{DeleteGroupsRequest, DeleteGroupsResp
 use sordini_wire::message::describe_share_group_offsets::DescribeShareGroupOffsetsResponse;
 use sordini_wire::message::fetch::PartitionData;
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use sordini_wire::message::incremental_alter_configs::IncrementalAlterConfigsResponse;
 use sordini_wire::message::metadata::MetadataResponse;
 use sordini_wire::message::share_fetch::{ShareFetchRequest, ShareFetchResponse};
 use sordini_wire::message::share_group_heartbeat::ShareGroupHeartbeatResponse;
 
 const CHECK: &str = "shares";
 const MEMBER: &str = "auditor";
+const NEW_GROUP: &str = "share-new";
 
 impl World {
     /// Whether the audit can use the APIs of the latest feature level.
@@ -86,6 +90,31 @@ impl World {
             let wanted = fork.scenario.checks.only(CHECK);
             check::all(&wanted, &fork.ledger, &Views::new(), &mut fork.looks)
         })
+    }
+
+    /// Lost fetches excuse any record that a group has skipped. So a new group with the same
+    /// isolation level reads those partitions without faults.
+    pub(super) fn audit_new_share_group(&mut self) -> Result<(), Failure> {
+        let Some(name) = self.configured_share_groups().pop() else { return Ok(()) };
+        let old =
+            std::mem::take(&mut self.ledger.shares.groups).remove(&name).expect("it is listed");
+        let settings =
+            Settings { reset: "earliest".into(), queue: None, locks: 2000, ..old.settings };
+        let request = (&requests::configure(NEW_GROUP, &settings), 1);
+        let accept = |r: IncrementalAlterConfigsResponse| require(only(r.responses)?.error_code);
+        if self.query(CHECK, request, accept)?.is_none() {
+            return Ok(());
+        }
+        let end = |node: &Node| node.listening.then(|| node.shard.node().metadata().end());
+        let newest = self.members().filter_map(end).max();
+        let is_known = |world: &World| world.members().filter_map(end).min() >= newest;
+        self.run_until(PATIENCE, CHECK, "the new group's configs on all nodes", is_known)?;
+        let group = self.ledger.shares.groups.entry(NEW_GROUP.into()).or_default();
+        (group.settings, group.configured_ms) = (settings, old.configured_ms);
+        for (key, window) in old.windows.iter().filter(|(_, w)| !w.lost_fetches.is_empty()) {
+            group.window(*key, &window.topic);
+        }
+        self.audit_share_groups()
     }
 
     fn drain_share_groups(&mut self) -> Result<(), Failure> {

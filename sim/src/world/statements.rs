@@ -115,10 +115,12 @@ impl World {
                 offsets: run[0] as u64..run[0] as u64 + 1,
             }));
         }
-        // An intact lone node has little to say, and is audited at thousands of crash points.
-        if !self.scenario.cluster && !self.ledger.is_tiered && suspects.is_empty() {
+        // Outside the swarm, an intact lone node is audited at thousands of crash points.
+        let is_plain = !self.scenario.cluster && !self.ledger.is_tiered && suspects.is_empty();
+        if is_plain && !self.scenario.is_drawn {
             return Ok(());
         }
+        self.insist(STATEMENTS, World::invented_loss)?;
         for suspect in &suspects {
             self.insist(STATEMENTS, |world| world.unreported_loss(suspect))?;
         }
@@ -233,6 +235,18 @@ impl World {
         }
     }
 
+    /// Without damage, the report of losses is empty.
+    fn invented_loss(&mut self) -> Result<Option<String>, Failure> {
+        let exit = self.command(STATUS)?;
+        let is_invented = |finding: &Value| match finding["kind"].as_str() {
+            Some("lost_chunk") => !self.has_cause(None, Action::SkipChunk),
+            Some("corrupt_records") => !self.has_cause(None, Action::Trim),
+            _ => false,
+        };
+        let is_wrong = items(&exit.json()["findings"]).iter().any(is_invented);
+        Ok(is_wrong.then(|| format!("no fault has done such damage: {}", describe(STATUS, &exit))))
+    }
+
     fn unreported_loss(&mut self, suspect: &Records) -> Result<Option<String>, Failure> {
         let Some(lost) = self.unreadable(suspect)? else { return Ok(None) };
         let exit = self.command(STATUS)?;
@@ -283,6 +297,12 @@ impl World {
         }
     }
 
+    /// Whether a disk has doubled at most twice. Any other capacity is a fault's, or is ample.
+    pub(super) fn may_enlarge(&self, node: &Node) -> bool {
+        let is_own = |bytes: u64| (0..3).any(|times| node.platter.capacity == bytes << times);
+        self.scenario.disk_bytes_of(node.id).is_some_and(is_own)
+    }
+
     /// Doubles the small disks that are full, unasked. Returns whether there was one.
     pub fn enlarge_exhausted_disks(&mut self) -> bool {
         let full = self.exhausted_disks();
@@ -293,10 +313,8 @@ impl World {
     pub(super) fn exhausted_disks(&self) -> Vec<u32> {
         let is_full = |node: &&Node| {
             let (platter, sizes) = (&node.platter, &self.scenario.storage);
-            // Any other capacity is the work of a fault, or is ample.
-            let is_own = |bytes: u64| (0..3).any(|times| platter.capacity == bytes << times);
             node.up
-                && self.scenario.disk_bytes_of(node.id).is_some_and(is_own)
+                && self.may_enlarge(node)
                 && (platter.counts.full > 0 || node.shard.node().room() == Room::ReadOnly)
                 && platter.free() < sizes.journal.file_bytes + 2 * sizes.reserve_bytes
         };
@@ -319,7 +337,7 @@ impl World {
                 // A single broker's `node.id` is not its index.
                 let own = node.shard.node().me().0 as u64;
                 let is_own = |(at, remedy): &(Option<u64>, Remedy)| {
-                    at.is_none_or(|at| at == own) && remedy.action <= Action::StartNode
+                    at.is_none_or(|at| at == own) && remedy.action == Action::AddSpace
                 };
                 // One that cannot start has only its log to say so.
                 if !node.listening || named.iter().any(is_own) {

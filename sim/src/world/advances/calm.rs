@@ -8,7 +8,6 @@ use crate::heap::{Nanos, SECOND};
 use crate::load::unclean;
 use crate::scenario::Pace;
 use crate::world::{Actor, Kind, Node, World};
-use sordini_core::config::throttle::ThrottledReplicas;
 use sordini_core::metadata::Metadata;
 use sordini_core::partition::Partition;
 use sordini_log::{LogId, Room};
@@ -102,12 +101,10 @@ fn has_space(world: &World, node: &Node) -> bool {
     node.platter.free() > sizes.reserve_bytes + sizes.reserve_bytes / 4 + unwritten
 }
 
-/// Whether a replica is intact and unthrottled, and no operator may have dropped it.
+/// Whether a replica is intact, and no operator may have dropped it.
 fn is_ordinary(node: &Node, partition: &Partition) -> bool {
     node.shard.node().storage().faulty(partition.log).is_empty()
         && partition.lacks().is_none()
-        && partition.config.throttled_leaders == ThrottledReplicas::None
-        && partition.config.throttled_followers == ThrottledReplicas::None
         && &*partition.name != unclean::TOPIC
 }
 
@@ -140,7 +137,8 @@ impl World {
             fork.heal();
             fork.remedy_store()?;
             fork.ledger.fleet.operator = Some(u32::MAX); // its restarts would be further faults
-            fork.advance_under_load(CALM_LOAD)
+            fork.advance_under_load(CALM_LOAD)?;
+            fork.audit_ledger()
         })
     }
 

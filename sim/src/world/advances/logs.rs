@@ -104,7 +104,6 @@ impl Logs {
         } else if settings.cuts_kept > 0
             && tiered.any(|p| ends.get(&p.log).is_some_and(|end| *end < p.last_stable_offset()))
             && (calm.is_whole && calm.is_writable && calm.is_lossless)
-            && calm.healthy.iter().all(|node| must_upload(world, node))
         {
             let intervals = INTERVALS * settings.cut_interval_ms * MS;
             survey.note_waiting(Party::RecoveryPoint, count as u64, intervals);
@@ -195,14 +194,6 @@ fn survey_cleaner(survey: &mut Survey<'_>, node: &Node) {
     }
 }
 
-/// After a fault of the store, a node trusts its claim again only with its next check of it.
-fn must_upload(world: &World, node: &Node) -> bool {
-    let had_fault = world.scenario.faults.iter().any(|fault| fault.name().starts_with("store_"))
-        || world.was_store_troubled(0)
-        || world.was_store_slow(0);
-    !had_fault || node.shard.node().tiering_status(node.clock.mono(world.now)).owns_store
-}
-
 /// Closed segments below the last stable offset are uploaded.
 fn survey_uploads(survey: &mut Survey<'_>) {
     let world = survey.world;
@@ -215,7 +206,7 @@ fn survey_uploads(survey: &mut Survey<'_>) {
         let next = core.storage().segments(log).iter().map(|s| s.next).find(|next| *next > end);
         let is_due = |next| next <= partition.last_stable_offset() && next < partition.end();
         let leads = world.leader(log).is_some_and(|leader| leader.id == node.id);
-        if next.is_some_and(is_due) && leads && must_upload(world, node) {
+        if next.is_some_and(is_due) && leads {
             let intervals = INTERVALS * world.scenario.broker.remote.interval_ms * MS;
             survey.note_waiting(Party::Upload(log), end.0, intervals);
         }

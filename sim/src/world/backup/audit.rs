@@ -227,7 +227,7 @@ impl Promise {
 /// Whether a partition's uploads may have been disabled when a cut was taken.
 pub(super) fn may_be_frozen(world: &World, cut: &Cut, key: Key) -> bool {
     cut.index.get(&key).is_some_and(|entry| entry.position.last_epoch.is_none())
-        && world.scenario.text.contains("toggles = true")
+        && world.scenario.mentions("toggles = true")
 }
 
 /// Every restored transaction has ended, and is committed only if the cut has its marker.

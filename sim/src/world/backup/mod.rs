@@ -93,7 +93,7 @@ impl World {
         let machine = Machine::new(&mut fork, files, chance);
         let (kept, old, announced) = Default::default();
         let trial = Trial { machine, tool, access: Access::ReadOnly, kept, old, announced };
-        if let Err(failure) = trial.run() {
+        if let Err(failure) = trial.run().and_then(|()| fork.audit_peaks()) {
             *self = fork;
             return Err(failure);
         }
@@ -142,7 +142,7 @@ impl Trial<'_> {
             return Ok(());
         }
         // An unclean election takes back what was committed.
-        let is_unclean = self.world(|world| world.scenario.text.contains("unclean"));
+        let is_unclean = self.world(|world| world.scenario.mentions("unclean"));
         let mut promise = self.world(|world| Promise::of(world));
         let listed = self.world(|world| world.store.listed.1.clone());
         self.world(World::heal);

@@ -158,7 +158,7 @@ impl Layout {
     }
 
     fn leader_in_wrong_rack(&self) -> Option<String> {
-        self.movable().find_map(|partition| {
+        self.movable().filter(|_| self.settings.moves_leaders).find_map(|partition| {
             let is_wanted = |id: &u32| {
                 self.nodes[id].rack.as_ref().is_some_and(|r| partition.leader_racks.contains(r))
             };
@@ -184,7 +184,7 @@ impl Layout {
 
     fn busy_leader(&self) -> Option<String> {
         let total: u64 = self.partitions.iter().map(|partition| partition.rate).sum();
-        let share = total / self.sharing()?.len() as u64;
+        let share = total / self.sharing().filter(|_| self.settings.moves_leaders)?.len() as u64;
         let load = |id: u32| -> u64 {
             self.partitions.iter().filter(|p| p.leader == Some(id)).map(|p| p.rate).sum()
         };

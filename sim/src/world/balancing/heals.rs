@@ -25,6 +25,11 @@ impl Layout {
         self.nodes.get(&id).is_some_and(|node| node.state != State::Down)
     }
 
+    /// Whether a move has lost the majority of its replicas, so that only an operator can end it.
+    pub(super) fn has_offline_move(&self) -> bool {
+        self.partitions.iter().any(|one| one.is_moving && !has_majority(one, |id| self.runs(id)))
+    }
+
     /// Whether a node could take a replica from another, without crowding a rack.
     fn keeps_racks(&self, partition: &Placed, from: u32, to: u32) -> bool {
         let rack = |id: u32| self.nodes.get(&id).map(|node| &node.rack);
@@ -65,7 +70,12 @@ impl World {
     /// Describes the possible repairs, if they outnumber those with an obstacle of their own.
     pub(super) fn possible_repair(&self, blocked: &[Blocked]) -> Option<String> {
         use Obstacle::{Outrun, Pinned};
-        let (layout, mut offloaded) = (self.layout()?, self.layout()?);
+        let (mut layout, mut offloaded) = (self.layout()?, self.layout()?);
+        // With another fault, a node may neither take a replica nor report its full disk.
+        for node in layout.nodes.values_mut().chain(offloaded.nodes.values_mut()) {
+            node.is_closed |= !self.can_work(&self.nodes[node.id as usize]);
+            node.disk.take_if(|_| self.faults_of(node.id).any(|name| name != "disk_full"));
+        }
         for node in offloaded.nodes.values_mut() {
             node.used = node.used.saturating_sub(self.uploaded_bytes(node.id));
         }

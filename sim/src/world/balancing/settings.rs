@@ -17,6 +17,8 @@ pub(super) struct Settings {
     pub is_paused: bool,
     /// With `dead.broker.replacement.ms`, which overrides the mode and the brakes.
     pub is_forced: bool,
+    /// `auto.leader.rebalance.enable`, without which no leader moves for its rack or load.
+    pub moves_leaders: bool,
     pub interval: Nanos,
     pub timeout: Nanos,
     pub cooldown: Nanos,
@@ -43,6 +45,7 @@ impl Settings {
             },
             is_paused: text(PAUSED).is_some_and(|value| value == "true"),
             is_forced: forced,
+            moves_leaders: text("auto.leader.rebalance.enable").is_none_or(|on| on == "true"),
             interval: time(INTERVAL, 10_000),
             timeout: time("balance.node.timeout.ms", 1_800_000),
             cooldown: time("balance.cooldown.ms", 600_000),

@@ -69,13 +69,10 @@ impl World {
         })
     }
 
-    /// Doubles the small disks if `cluster balance explain` says that a missing replica fits on
-    /// none. Returns whether one has grown.
+    /// Doubles the small disks if `cluster balance explain` says that no placement fits.
+    /// Returns whether one has grown.
     pub(in crate::world) fn add_space_for_replicas(&mut self) -> Result<bool, Failure> {
-        let is_small = |node: &&Node| {
-            let bytes = node.platter.capacity;
-            bytes < LARGE_DISK && self.scenario.disk_bytes_of(node.id) == Some(bytes)
-        };
+        let is_small = |node: &&Node| node.platter.capacity < LARGE_DISK && self.may_enlarge(node);
         let small: Vec<u32> = self.nodes.iter().filter(is_small).map(|node| node.id).collect();
         // The claim needs a cause: a disk that two copies of the largest replica would half fill.
         let sizes = self
@@ -91,8 +88,7 @@ impl World {
             return Ok(false);
         }
         let blocked = self.explain()?.map(|plan| plan.blocked()).unwrap_or_default();
-        let mut repairs = blocked.iter().filter(|one| one.goal == Goal::Replication);
-        if !repairs.any(|one| one.obstacle == Obstacle::NoSpace) {
+        if !blocked.iter().any(|one| one.obstacle == Obstacle::NoSpace) {
             return Ok(false);
         }
         small.iter().for_each(|id| self.nodes[*id as usize].platter.capacity *= 2);
@@ -158,15 +154,20 @@ impl World {
         })
     }
 
+    /// The names of a node's active faults, without those of the object store.
+    pub(super) fn faults_of(&self, id: u32) -> impl Iterator<Item = &'static str> {
+        let own = self.strikes.iter().filter(move |s| s.hit.as_ref().is_some_and(|h| h.node == id));
+        let names = own.map(|strike| self.scenario.faults[strike.spec].name());
+        names.filter(|name| !name.starts_with("store_"))
+    }
+
     pub(super) fn can_work(&self, node: &Node) -> bool {
-        let own = self.strikes.iter().filter(|s| s.hit.as_ref().is_some_and(|h| h.node == node.id));
-        let mut faults = own.map(|strike| self.scenario.faults[strike.spec].name());
         let has_room = || match node.listening {
             true => node.shard.node().room() != Room::ReadOnly,
             false => node.platter.free() >= 1 << 30,
         };
         !self.ledger.fleet.parked.contains(&node.id)
-            && faults.all(|name| name.starts_with("store_") || name == "disk_full" && has_room())
+            && self.faults_of(node.id).all(|name| name == "disk_full" && has_room())
     }
 
     /// Runs the command if anything needs an explanation. None without a working controller.
@@ -237,11 +238,14 @@ impl World {
             let id = NodeId(node.id as i32);
             let disk = self.scenario.disk_bytes_of(node.id).filter(|bytes| *bytes < LARGE_DISK)?;
             let percent = disk.saturating_sub(node.platter.free()) * 100 / disk;
-            let mut partitions = metadata.topics().flat_map(|topic| &topic.partitions);
-            (percent > limit && partitions.any(|one| one.replicas.contains(&id))).then(|| Defect {
+            let partitions = metadata.topics().flat_map(|topic| &topic.partitions);
+            let own = Vec::from_iter(partitions.filter(|one| one.replicas.contains(&id)));
+            // Its relief may have begun, and wait for the node that takes the replicas.
+            let leaving = own.iter().filter(|one| !one.target.contains(&id));
+            (percent > limit && !own.is_empty()).then(|| Defect {
                 what: format!("node {} is {percent} % full", node.id),
                 goal: Goal::DiskSpace,
-                nodes: vec![id],
+                nodes: leaving.flat_map(|one| one.added()).chain([id]).collect(),
                 is_dead: false,
             })
         };

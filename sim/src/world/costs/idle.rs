@@ -91,11 +91,6 @@ impl World {
         Ok(())
     }
 
-    /// How long no compacted log has been read.
-    pub(in crate::world) fn time_since_cleaning(&self) -> Nanos {
-        self.now - self.meter.idle.cleaned_at
-    }
-
     /// Adds what the configuration asks idle nodes to do in so many seconds.
     fn count_periodic_work(&self, seconds: u64, totals: &mut Totals) {
         let config = &self.scenario.broker;

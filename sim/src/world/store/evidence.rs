@@ -63,7 +63,7 @@ impl World {
         let starts = self.starts_of(place);
         let has_left = starts.is_some_and(|(_, start, local)| start.max(name.base.0) < local);
         // After an unclean election, a short log continues at its manifest's end.
-        let is_unclean = self.scenario.text.contains("unclean");
+        let is_unclean = self.scenario.mentions("unclean");
         match has_left && !is_unclean && !self.may_have_lost_replicas() {
             true => {
                 Err(Failure::new(KEPT, format!("{key} has left the disks, and was never readable")))
