@@ -173,6 +173,15 @@ impl Controller {
         ctx: &mut TurnContext<'_>,
     ) {
         let mut records = self.newcomers(peers, ctx);
+        // A directory that has returned keeps its vote until it is replaced, so it can be elected.
+        let (node, own) = (local.me(), replicas.partitions.directory_id());
+        if self.proposed.nodes().get(&node).is_some_and(|known| known.directory() != own)
+            && !self.proposed.has_decommissioned(node, own)
+        {
+            let what = format!("node {} is back with an earlier data directory", node.0);
+            ctx.facts.push(Fact::Warning(what));
+            records.push(MetadataRecord::NodeJoined { node, life: own.0 });
+        }
         // A proposed reassignment is picked up once it is committed.
         let mut losses = std::mem::take(&mut self.reassignments.losses);
         let Changing { queued, running, .. } = replicas.metadata.changing_partitions();
