@@ -157,7 +157,7 @@ impl Metadata {
     }
 
     /// Whether a member has lost its directory, or its own state.
-    pub(super) fn is_lost(&self, members: &Configuration, id: ReplicaId) -> bool {
+    pub(crate) fn is_lost(&self, members: &Configuration, id: ReplicaId) -> bool {
         let mut later = members.learners.iter().chain(&members.incoming);
         !self.is_there(&id) || later.any(|later| supersedes(*later, id))
     }

@@ -35,6 +35,7 @@ use moves::Moves;
 use reports::Reports;
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Mono, Now, Offset};
+use sordini_raft::consensus::ReplicaId;
 use watch::Watch;
 
 /// See the module.
@@ -117,14 +118,15 @@ impl View<'_> {
             seen.is_up
                 && !self.balancer.term.reports.is_hung(node)
                 && !matches!(seen.condition, Some(Condition::Stalled | Condition::Lagging))
-                && self.metadata.has_replica(partition, node)
         };
-        if members.is_quorum(|id| can_store(id.node)) {
+        // In a joint configuration, a node may have both a lost voter and its successor.
+        let counts = |id: ReplicaId| can_store(id.node) && !self.metadata.is_lost(members, id);
+        if members.is_quorum(counts) {
             return None;
         }
-        // One that is down has an obstacle or a mark of its own.
-        let voters = members.voters.iter().chain(&members.incoming).map(|id| id.node);
-        voters.filter(|node| !can_store(*node)).min_by_key(|node| !watch.of(*node).is_up)
+        // One that is down has an obstacle or a mark of its own, and a lost one no remedy.
+        let voters = members.voters.iter().chain(&members.incoming).filter(|id| !counts(**id));
+        voters.map(|id| id.node).min_by_key(|node| (!watch.of(*node).is_up, can_store(*node)))
     }
 }
 

@@ -266,7 +266,9 @@ impl Round {
             can_offload: keys.is_some_and(TopicConfig::uploads),
             is_stranded: leader.is_none()
                 && !view.metadata.is_changing(log)
-                && !partition.members.is_quorum(|id| view.metadata.has_replica(partition, id.node)),
+                && !partition
+                    .members
+                    .is_quorum(|id| !view.metadata.is_lost(&partition.members, id)),
             lagging: replicas.iter().copied().find(lags),
             awaits: view.awaited_voter(partition),
             is_stalled,
