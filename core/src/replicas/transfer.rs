@@ -335,6 +335,10 @@ impl Transfers {
             || successors.health.is_stalled()
                 && now.ms_since(transfer.began) >= network_ms(successors.peers, transfer.to)
                 && successors.forced_successor(log).is_some();
+        // Writes must not wait for a target that cannot take over any more.
+        let is_late = is_late
+            || transfer.next_epoch.is_none()
+                && successors.peers.condition(transfer.to.node).is_none_or(|c| c.is_impaired());
         let end = replica.log().end();
         let target = replica.followers().iter().find(|follower| follower.id == transfer.to);
         let is_level = target.is_some_and(|follower| follower.ack.held == Some(end));
