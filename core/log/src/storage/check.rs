@@ -81,6 +81,8 @@ pub fn check(tree: &dyn Tree, tell: &mut dyn FnMut(Problem)) -> Checked {
 struct Stored<'a> {
     faulty: &'a Spans,
     end: u64,
+    /// The lowest truncation since the checkpoint. Later bytes are gone, or are other records.
+    cut: u64,
     /// Bytes that the journal has instead of the file.
     tail: Option<&'a Tail>,
 }
@@ -119,6 +121,21 @@ fn written(log: &Log, saved: Option<&SavedLog>) -> Vec<Segment> {
         Segment { bytes, next, index_entries, time_entries, ..*s }
     });
     written.collect()
+}
+
+/// The lowest offset at which each log was truncated.
+fn truncations(replay: &[super::Replay]) -> BTreeMap<LogId, u64> {
+    let mut cuts = BTreeMap::new();
+    for one in replay {
+        let to = match one.what {
+            Replayed::Truncate(to) => to.0,
+            Replayed::Restart { .. } => 0,
+            _ => continue,
+        };
+        let cut = cuts.entry(one.log).or_insert(to);
+        *cut = to.min(*cut);
+    }
+    cuts
 }
 
 struct Check<'a> {
@@ -178,7 +195,7 @@ impl Check<'_> {
         let replay = rebuilt.recovered.replay.iter();
         let bypassed = replay.filter(|replay| matches!(replay.what, Replayed::Stored { .. }));
         let bypassed: BTreeSet<LogId> = bypassed.map(|replay| replay.log).collect();
-        let mut names = BTreeMap::new();
+        let (mut names, cuts) = (BTreeMap::new(), truncations(&rebuilt.recovered.replay));
         for log in rebuilt.logs.values() {
             names.insert(log.dir.name.to_string(), log.dir.log);
             for span in log.faulty.iter() {
@@ -194,14 +211,22 @@ impl Check<'_> {
             }
             if bypassed.contains(&log.dir.log) && is_placed {
                 let segments = written(log, saved);
-                let stored =
-                    Stored { faulty: &log.faulty, end: log.end.0, tail: log.writer.mend.as_ref() };
+                let stored = Stored {
+                    faulty: &log.faulty,
+                    end: log.end.0,
+                    cut: u64::MAX,
+                    tail: log.writer.mend.as_ref(),
+                };
                 self.log(&log.dir, &segments, stored);
             } else if let Some(saved) = saved.filter(|saved| saved.made) {
                 // What was cut or dropped since the checkpoint may be gone already.
-                let kept = |s: &&Segment| log.segments.iter().any(|l| l.name() == s.name());
+                let cut = cuts.get(&log.dir.log).copied().unwrap_or(u64::MAX);
+                let kept = |s: &&Segment| {
+                    s.base.0 < cut && log.segments.iter().any(|l| l.name() == s.name())
+                };
                 let segments: Vec<_> = saved.segments.iter().filter(kept).copied().collect();
-                let stored = Stored { faulty: &saved.faulty, end: log.end.0, tail: None };
+                let stored =
+                    Stored { faulty: &saved.faulty, end: log.end.0.min(cut), cut, tail: None };
                 self.log(&saved.dir, &segments, stored);
             }
         }
@@ -278,7 +303,7 @@ impl Check<'_> {
         path: &str,
         file: &dyn ReadAt,
         segment: &Segment,
-        Stored { faulty, end, .. }: Stored<'_>,
+        Stored { faulty, end, cut, .. }: Stored<'_>,
     ) -> Option<BTreeMap<u64, (u64, i64)>> {
         let mut placed = BTreeMap::new();
         let (mut at, mut next, mut want) = (0, segment.base.0, PIECE_BYTES);
@@ -318,6 +343,9 @@ impl Check<'_> {
                 next = after as u64;
                 placed.insert(next - 1, (at, batch.max_timestamp()));
                 self.checked.batches += 1;
+                if next >= cut && cut < segment.next.0 {
+                    return None; // the indexes were truncated too
+                }
             }
             let done = batches.position() as u64;
             if next >= segment.next.0 && got < piece.len() {
