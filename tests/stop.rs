@@ -74,3 +74,28 @@ fn the_same_signal_twice_at_once_costs_no_relaxed_record() {
         broker.stop();
     }
 }
+
+#[test]
+fn a_second_signal_ends_a_broker_whose_disk_hangs() {
+    let data = tempfile::tempdir().expect("a scratch directory");
+    let broker = Broker::start(data.path(), &[]);
+    // The disk thread blocks as it opens this for reading.
+    let fifo = data.path().join(format!("{TOPIC}-0/partition.metadata"));
+    std::fs::create_dir(fifo.parent().expect("a directory")).expect("it is new");
+    assert!(std::process::Command::new("mkfifo").arg(&fifo).status().expect("it runs").success());
+    let mut wire = Wire::connect(broker.addr, PATIENCE).expect("a connection");
+    wire.create(TOPIC).expect("created");
+    wire.send(&request(), 9).expect("sent");
+    let response: ProduceResponse = wire.receive(9).expect("a response");
+    assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
+    // Signals within a second of the first count as one.
+    for _ in 0..2 {
+        broker.signal("-TERM");
+        std::thread::sleep(Duration::from_millis(1500));
+    }
+    broker.stop();
+    std::fs::remove_file(fifo).expect("it is still there");
+    let broker = Broker::start(data.path(), &[]);
+    let mut wire = Wire::connect(broker.addr, PATIENCE).expect("a connection");
+    assert_eq!(wire.read_all(TOPIC, 0).expect("it can be read").len(), 1);
+}

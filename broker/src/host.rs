@@ -30,6 +30,14 @@ pub struct DiskHost {
 }
 
 impl DiskHost {
+    /// Closes the disk for a process that is to end even if the disk hangs. The data directory
+    /// stays locked for as long as an operation may still run.
+    pub fn abandon(self) {
+        let (disk, (closed, wait)) = (self.disk, std::sync::mpsc::channel::<()>());
+        let _ = std::thread::Builder::new().spawn(move || drop((disk, closed)));
+        let _ = wait.recv_timeout(std::time::Duration::from_secs(1));
+    }
+
     /// `started` is the origin of the monotonic clock.
     pub fn new(disk: RealDisk, started: Instant, audit: AuditLog) -> DiskHost {
         DiskHost {

@@ -401,6 +401,9 @@ impl Server {
                 sordini_net::run(&mut machine, &mut host, listeners, waker, options)
             }
         };
+        if setup.builder.handles_signals && !matches!(exit, Ok(Exit::Drained)) {
+            host.abandon();
+        }
         match exit? {
             Exit::Drained => tracing::info!("stopped"),
             Exit::GraceOver => tracing::warn!("stopped before the shutdown completed; {LOST}"),
