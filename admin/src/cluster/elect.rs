@@ -8,13 +8,20 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::json;
 use sordini_client::admin::{describe_topic, describe_topics};
-use sordini_client::{ErrorCode, Partition, check_code};
+use sordini_client::host::{Instant, sleep};
+use sordini_client::{Cluster, ErrorCode, Partition, check_code};
 use sordini_wire::message::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use sordini_wire::primitive::Str;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// The most partitions that one sentence names.
 const NAMED_MAX: usize = 10;
+/// About the longest that a transfer takes with slow disks.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const NOT_TAKEN: &str =
+    "the preferred replica was not seen to take over. Try again, or see `sordini cluster check`";
 
 /// The partitions whose election has failed, by error code and message.
 type Refusals = BTreeMap<(i16, Option<Str>), Vec<String>>;
@@ -81,7 +88,7 @@ pub fn run(args: &ElectArgs) -> Result<()> {
             let response = cluster.call_controller(&request)?;
             check_code(response.error_code, None, || "elect leaders".into()).map(|()| response)
         })?;
-        let mut refused = Refusals::new();
+        let (mut refused, mut pending) = (Refusals::new(), BTreeSet::new());
         for topic in response.replica_election_results {
             for one in topic.partition_result {
                 let Some(row) = rows.get_mut(&(topic.topic.clone(), one.partition_id)) else {
@@ -89,12 +96,19 @@ pub fn run(args: &ElectArgs) -> Result<()> {
                 };
                 if [0, ErrorCode::ELECTION_NOT_NEEDED.0].contains(&one.error_code) {
                     (row["result"], elected) = (json!("elected"), elected + 1);
+                    pending.insert((topic.topic.clone(), one.partition_id));
                 } else {
                     row["result"] = json!("failed");
                     let names = refused.entry((one.error_code, one.error_message)).or_default();
                     names.push(format!("{}-{}", topic.topic, one.partition_id));
                 }
             }
+        }
+        await_leaders(cluster, &mut pending, wait.min(TRANSFER_TIMEOUT));
+        for ((topic, index), row) in rows.iter_mut().filter(|(key, _)| pending.contains(*key)) {
+            (row["result"], elected) = (json!("failed"), elected - 1);
+            let cause = (ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE.0, Some(Str::of(NOT_TAKEN)));
+            refused.entry(cause).or_default().push(format!("{topic}-{index}"));
         }
         missing.extend(explain(&refused));
     }
@@ -107,6 +121,27 @@ pub fn run(args: &ElectArgs) -> Result<()> {
         Visibility::of(cluster).warn();
     }
     complete(missing)
+}
+
+/// The response only says that the elections have begun. Removes the partitions that get their
+/// preferred leader, until none has for `patience`.
+fn await_leaders(cluster: &mut Cluster, pending: &mut BTreeSet<(Str, i32)>, patience: Duration) {
+    let (mut advanced_at, mut pause) = (Instant::now(), POLL_INTERVAL);
+    while !pending.is_empty() {
+        sleep(pause);
+        pause = (2 * pause).min(10 * POLL_INTERVAL);
+        // What cannot be described stays unconfirmed.
+        for topic in cluster.with_retries(patience, describe_topics).unwrap_or_default() {
+            for one in topic.partitions.iter().filter(|p| p.replicas.first() == Some(&p.leader)) {
+                if pending.remove(&(topic.name.clone(), one.index)) {
+                    advanced_at = Instant::now();
+                }
+            }
+        }
+        if advanced_at.elapsed() >= patience {
+            break;
+        }
+    }
 }
 
 /// One sentence for each cause.
