@@ -288,11 +288,14 @@ impl Survey {
             let (id, end) = (replica.replica_id, replica.log_end_offset);
             let node = self.nodes.entry(id).or_default();
             node.role = if id == quorum.leader_id { "controls" } else { role };
-            // Only a controller knows these.
+            // Only a controller knows that.
             if self.controller.is_some() {
                 node.lag = (end >= 0).then(|| (quorum.high_watermark - end).max(0));
-                node.impairment = impairment(replica);
             }
+            // Without a controller all nodes lag, but full or hung disks may be why there is none.
+            let matters =
+                |what: &&str| self.controller.is_some() || [DISK_FULL, STALLED].contains(what);
+            node.impairment = impairment(replica).filter(matters);
             if role == "votes" {
                 self.voters.push(Voter { node: id, is_in_sync: end >= committed });
             }
