@@ -4,7 +4,7 @@
 use crate::topic::SOURCE_TOPIC;
 use serde::{Deserialize, Serialize};
 use sordini_core::base::balance::{Blocked, Obstacle};
-use sordini_core::base::mirror::Cause;
+use sordini_core::base::mirror::{Cause, literal_argument};
 use sordini_core::metadata::is_internal;
 use sordini_core::metadata::settings::DELETION_PROTECTION;
 use sordini_wire::message::describe_configs::DescribeConfigsResourceResult;
@@ -53,13 +53,13 @@ pub enum Action {
 #[non_exhaustive]
 pub struct Remedy {
     pub action: Action,
-    /// The arguments of `sordini`, without the options that consent to a loss of records.
+    /// The arguments of `sordini` for a shell, without the options that consent to a loss.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<String>,
     /// A command that lifts the settings which refuse `command`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<String>,
-    /// The command that puts them back.
+    /// The command that puts them back. After `copy_again`, it fails until the new copy exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
 }
@@ -87,12 +87,16 @@ impl Action {
 
 impl Remedy {
     /// The alternatives for a mirror's failed partition. One that deletes the copy is never first.
-    pub fn for_mirror(mirror: &str, topic: &str, cause: Cause) -> Vec<Remedy> {
-        // Unlike a backslash, brackets need no quotes.
-        let pattern = topic.replace('.', "[.]");
+    pub fn for_mirror(
+        mirror: &str,
+        topic: &str,
+        cause: Cause,
+        configs: &[DescribeConfigsResourceResult],
+    ) -> Vec<Remedy> {
+        let pattern = literal_argument(topic);
         let resume = format!("mirror resume {mirror} {pattern}");
         let keep = Action::KeepCopy.by(format!("mirror stop {mirror} {pattern}"));
-        let again = Remedy::copy_again(topic, &[]);
+        let again = Remedy::copy_again(topic, configs);
         match cause {
             Cause::Diverged | Cause::Truncated | Cause::Recreated => vec![keep, again],
             Cause::Deleted => vec![keep],
@@ -160,6 +164,14 @@ impl From<Action> for Remedy {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_mirrors_remedy_selects_one_topic_in_a_shell() {
+        for (topic, pattern) in [("a-b", "a-b"), ("a.b", r"'a\.b'"), ("-a", "'[-]a'")] {
+            let remedy = Remedy::for_mirror("m", topic, Cause::Deleted, &[]).remove(0);
+            assert_eq!(remedy.command, Some(format!("mirror stop m {pattern}")));
+        }
+    }
 
     #[test]
     fn a_trim_lifts_what_would_refuse_it_and_puts_that_back() {

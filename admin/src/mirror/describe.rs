@@ -6,6 +6,7 @@ use crate::output::{cell, count, json_text, print, size, table, visible};
 use crate::remedy::Remedy;
 use anyhow::{Result, ensure};
 use clap::Args;
+use sordini_client::admin::describe_configs;
 use sordini_client::admin::mirror::{
     self, Failure, MirrorOverview, MirrorStatus, Note, Phase, Severity, TopicStatus,
     has_left_fence, json,
@@ -35,13 +36,14 @@ pub struct DescribeArgs {
 }
 
 pub fn run(args: &DescribeArgs) -> Result<()> {
-    let mut overview = Session::open(&args.broker)?.overview()?;
+    let mut session = Session::open(&args.broker)?;
+    let mut overview = session.overview()?;
     if let Some(name) = &args.name {
         overview.mirrors.retain(|mirror| mirror.name == *name);
         ensure!(!overview.mirrors.is_empty(), no_mirror(name));
     }
     if args.json {
-        return Ok(print(&json_text(with_remedies(&overview)))?);
+        return Ok(print(&json_text(with_remedies(&mut session, &overview)))?);
     }
     let mut parts: Vec<String> = overview.mirrors.iter().map(mirror).collect();
     if parts.is_empty() {
@@ -55,14 +57,20 @@ pub fn run(args: &DescribeArgs) -> Result<()> {
     Ok(print(&parts.join("\n"))?)
 }
 
-fn with_remedies(overview: &MirrorOverview) -> serde_json::Value {
+fn with_remedies(session: &mut Session, overview: &MirrorOverview) -> serde_json::Value {
     let mut all = json::overview(overview);
-    for (m, mirror) in overview.mirrors.iter().enumerate() {
-        for (t, topic) in mirror.topics.iter().enumerate() {
-            for (f, failure) in topic.failures.iter().enumerate() {
-                all["mirrors"][m]["topics"][t]["failures"][f]["remedies"] = serde_json::json!(
-                    Remedy::for_mirror(&mirror.name, &topic.topic, failure.cause)
-                );
+    for (m, MirrorStatus { name, topics, .. }) in overview.mirrors.iter().enumerate() {
+        // The broker hides the names that this user may not describe.
+        let has_remedy =
+            |one: &TopicStatus| !one.failures.is_empty() && !one.topic.starts_with('<');
+        let failed = topics.iter().enumerate().filter(|(_, one)| has_remedy(one));
+        for (t, TopicStatus { topic, failures, .. }) in failed {
+            // Without them, a protected topic only refuses its remedy.
+            let configs = describe_configs(&mut session.cluster, topic, None).unwrap_or_default();
+            for (f, failure) in failures.iter().enumerate() {
+                let remedies = Remedy::for_mirror(name, topic, failure.cause, &configs);
+                all["mirrors"][m]["topics"][t]["failures"][f]["remedies"] =
+                    serde_json::json!(remedies);
             }
         }
     }

@@ -85,7 +85,7 @@ pub fn run(args: &SkipArgs) -> Result<()> {
                        "max_timestamp": range.max_timestamp, "corrupt_on_disk": is_corrupt });
     let mut execute = || -> Result<bool> {
         ensure!(
-            !(is_local && is_corrupt) || args.force,
+            !(is_lost && is_local && is_corrupt) || args.force,
             "the leader still has these records, but some are corrupt on a replica, which can \
              block their upload. Nothing was changed. `sordini cluster check` names the remedy for \
              the corrupt ones, and --force gives up the whole chunk"

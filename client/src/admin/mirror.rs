@@ -99,13 +99,5 @@ pub fn has_left_fence(topic: &TopicStatus) -> bool {
 
 /// The cause and the remedy of a failure, with commands that concern only its topic.
 pub fn explain(failure: &Failure, mirror: &str, topic: &str) -> String {
-    let pattern = match topic.contains('.') {
-        true => format!("'{}'", topic.replace('.', r"\.")),
-        false => topic.into(),
-    };
-    let commands = [("resume", "`"), ("resume", " --skip`"), ("stop", " --force`")];
-    commands.iter().fold(failure.to_string(), |text, (verb, rest)| {
-        let whole = format!("mirror {verb} {mirror} {pattern}{rest}");
-        text.replace(&format!("mirror {verb}{rest}"), &whole)
-    })
+    failure.explain(mirror, topic)
 }

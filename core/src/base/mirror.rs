@@ -294,6 +294,26 @@ pub struct Failure {
     pub at: u64,
 }
 
+/// The pattern that selects only this topic, quoted for a shell where that is needed.
+pub fn literal_argument(topic: &str) -> String {
+    let escaped = topic.replace('.', r"\.");
+    // A leading dash would make it an option.
+    let pattern = escaped.strip_prefix('-').map_or(escaped.clone(), |rest| format!("[-]{rest}"));
+    if pattern == topic { pattern } else { format!("'{pattern}'") }
+}
+
+impl Failure {
+    /// Its text, with commands that select only this topic.
+    pub fn explain(&self, mirror: &str, topic: &str) -> String {
+        let pattern = literal_argument(topic);
+        let commands = [("resume", "`"), ("resume", " --skip`"), ("stop", " --force`")];
+        commands.iter().fold(self.to_string(), |text, (verb, rest)| {
+            let whole = format!("mirror {verb} {mirror} {pattern}{rest}");
+            text.replace(&format!("mirror {verb}{rest}"), &whole)
+        })
+    }
+}
+
 impl std::fmt::Display for Failure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         const ANEW: &str = "Delete the topic here to copy it afresh, or keep the copy with \

@@ -138,7 +138,8 @@ pub(super) fn refute(line: &str, exit: &Exit, reason: Option<&str>) -> Result<()
 
 /// The command that `mirror describe` offers for a topic's first failure, with its consent.
 pub(super) fn offered(mirror: &str, topic: &TopicStatus, wanted: Action) -> Option<String> {
-    let all = Remedy::for_mirror(mirror, &topic.topic, topic.failures.first()?.cause);
+    let all = Remedy::for_mirror(mirror, &topic.topic, topic.failures.first()?.cause, &[]);
     let command = all.into_iter().find(|remedy| remedy.action == wanted)?.command?;
+    let command = command.replace('\'', ""); // as a shell would
     Some(if wanted == Action::SkipRecords { command + " --skip" } else { command })
 }

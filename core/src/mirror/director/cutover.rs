@@ -83,9 +83,13 @@ impl Cutover {
             false => self.drain(metadata, out, &members),
         };
         let Err(awaited) = done else { return };
-        let failure = members.iter().find_map(|Member { name, entry, summary, .. }| {
+        let failure = members.iter().find_map(|Member { name: topic, entry, summary, .. }| {
             let failure = entry.failures.first().or(summary.failures.first())?;
-            Some(format!("{name}-{} has failed: {failure}", failure.partition))
+            Some(format!(
+                "{topic}-{} has failed: {}",
+                failure.partition,
+                failure.explain(name, topic)
+            ))
         });
         let timeout_ms = metadata.mirrors().mirrors[name].stop_timeout_ms;
         let timeout = (elapsed_ms >= timeout_ms).then(|| {

@@ -139,7 +139,7 @@ impl Director {
                 lag_ms: Some(if is_known { summary.lag_ms } else { stored_ms }),
             };
             if !is_forced {
-                check_ready(port, &candidate, is_known)?;
+                check_ready(port, name, &candidate, is_known)?;
                 planned.fence = match entry.fence {
                     own if own.is_own() => own,
                     _ => self.duties[name].survey.fence_for(&topic.name)?,
@@ -178,11 +178,17 @@ impl Director {
 }
 
 /// The pause lasts as long as the copy takes to catch up.
-fn check_ready(port: &Port, candidate: &Candidate<'_>, is_known: bool) -> Result<(), Obstacle> {
+fn check_ready(
+    port: &Port,
+    mirror: &str,
+    candidate: &Candidate<'_>,
+    is_known: bool,
+) -> Result<(), Obstacle> {
     let Candidate { topic, entry, summary, .. } = candidate;
     let (name, limit_ms) = (&topic.name, port.timing.cutover_lag_max_ms);
     if let Some(failure) = entry.failures.first().or(summary.failures.first()) {
-        return Err(format!("{name}-{} has failed: {failure}", failure.partition).into());
+        let why = failure.explain(mirror, name);
+        return Err(format!("{name}-{} has failed: {why}", failure.partition).into());
     }
     match entry.phase {
         Phase::Mirroring => {}
