@@ -60,6 +60,7 @@ counts! {
     IdleScrubs "segments due for scrubbing while idle";
     IdleTieringRounds "tiering intervals while idle times nodes";
     IdleCleanerSteps "reads, writes and jobs of cleaners while idle";
+    IdleReportSlices "further slices of load reports while idle";
 }
 
 /// The ratios that `--cost` prints: name, cost, and the work that it is divided by.

@@ -86,6 +86,7 @@ bounds! {
     Heartbeats "idle messages",
     Rule::Total(IdleMessages, &[
         (50, IdleLinkSeconds), (20, IdleTieringRounds), (10, IdleCleanerSteps),
+        (1, IdleReportSlices),
     ]),
     "each link has heartbeats every 100 ms and rare reports, and a recovery point asks each node";
 

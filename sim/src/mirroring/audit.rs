@@ -81,7 +81,9 @@ async fn read(client: &mut Client<'_>, side: Side, place: Place) -> Result<Log, 
             client.fetch(side, place, next, next == start || next < log.stable).await?;
         (log.end, log.stable) = (fetched.high_watermark, fetched.stable);
         if fetched.batches.is_empty() && next < log.end {
-            fetched = client.fetch(side, place, next, false).await?;
+            // The leader may still be loading its aborted transactions.
+            client.sleep(200).await;
+            fetched = client.fetch(side, place, next, next < log.stable).await?;
         }
         for batch in &fetched.batches {
             log.add(batch, next, &mut fetched.aborted);

@@ -75,6 +75,7 @@ impl World {
     pub fn audit(&mut self) -> Result<(), Failure> {
         self.lively = false;
         self.recover()?;
+        self.add_requested_space()?; // or the metadata may take no record
         self.stop_balancing()?;
         self.add_requested_space()?;
         let views = self.read_everything()?;

@@ -147,14 +147,13 @@ impl World {
             let Some(metadata) = self.informed_metadata() else { return Ok(()) };
             let settings = Settings::read(&self.scenario, metadata);
             let is_early = metadata.feature_level() < FeatureLevel::BALANCING;
-            let is_disturbed =
-                self.has_passing_fault(began + patience) || self.ledger.balance.is_paused;
+            let is_disturbed = self.has_passing_fault(began + patience);
             if is_early || !is_disturbed && self.may_lack_controller() {
                 self.looks.entry(SETTLES).or_default().excuses(true);
                 return Ok(());
             }
             let unmet = match self.layout() {
-                _ if is_disturbed => {
+                _ if is_disturbed || self.ledger.balance.is_paused => {
                     Some(Failure::new(SETTLES, "a fault or a pause has not ended"))
                 }
                 Some(layout) => layout.unmet_goal(),
@@ -181,7 +180,8 @@ impl World {
                     began = self.now;
                     continue;
                 }
-                if unmet.is_none() && self.layout().is_some_and(|all| all.has_offline_move()) {
+                if unmet.is_none() && self.layout().is_some_and(|all| all.are_moves_offline()) {
+                    self.looks.entry(SETTLES).or_default().excuses(true);
                     return Ok(()); // `repair_explained` demands its remedy
                 }
                 let (from, to) = (began / MS, self.now / MS);

@@ -433,7 +433,11 @@ impl Reader {
             let before = self.next;
             self.take(data, isolation_level == 1)?;
             let mut unreadable = world.store.unreadable(asked_at);
-            let lost = unreadable.find(|(at, lost)| *at == key && lost.contains(&before));
+            // A fetch passes a gap, and fails at the chunk behind it.
+            let is_next = |lost: &Range<u64>| {
+                before < lost.end && world.store.losses.covers(key, before..lost.start)
+            };
+            let lost = unreadable.find(|(at, lost)| *at == key && is_next(lost));
             let lost_until = lost.map(|(_, lost)| lost.end);
             drop(unreadable);
             if self.next > before {

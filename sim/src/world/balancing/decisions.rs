@@ -396,7 +396,10 @@ impl Case<'_> {
     /// The target lives, and has room for all copies to it.
     fn space(&self, one: &Move, after: &Decisions) -> Result<(), String> {
         let (timeline, at) = (self.timeline, one.at);
-        for id in one.added() {
+        // A redirected move keeps its other targets, which were judged when they were chosen.
+        let kept =
+            self.before.running.get(&one.log).map_or(&[][..], |at| &self.before.moves[*at].to);
+        for id in one.added().filter(|id| !kept.contains(id)) {
             if timeline.was(id, State::Down, at, NOTICE) {
                 return Err(format!("node {id} is down"));
             }

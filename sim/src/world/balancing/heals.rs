@@ -25,9 +25,10 @@ impl Layout {
         self.nodes.get(&id).is_some_and(|node| node.state != State::Down)
     }
 
-    /// Whether a move has lost the majority of its replicas, so that only an operator can end it.
-    pub(super) fn has_offline_move(&self) -> bool {
-        self.partitions.iter().any(|one| one.is_moving && !has_majority(one, |id| self.runs(id)))
+    /// Whether all moves have lost the majority of their replicas, and so need an operator.
+    pub(super) fn are_moves_offline(&self) -> bool {
+        let mut moving = self.partitions.iter().filter(|one| one.is_moving).peekable();
+        moving.peek().is_some() && moving.all(|one| !has_majority(one, |id| self.runs(id)))
     }
 
     /// Whether a node could take a replica from another, without crowding a rack.

@@ -117,6 +117,8 @@ impl World {
             totals[Count::IdleNodeSeconds] += seconds;
             totals[Count::IdleLinkSeconds] += seconds * (self.nodes.len() as u64 - 1);
             totals[Count::IdleSlices] += passes * slices;
+            let reports = rounds(given("balance.interval.ms").unwrap_or(u64::MAX));
+            totals[Count::IdleReportSlices] += reports * (slices - 1);
             // No event announces free space, so a full node polls for it.
             if core.room() == Room::ReadOnly {
                 totals[Count::IdleSlices] += rounds(self.scenario.storage.retry_ms);

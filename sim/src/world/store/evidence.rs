@@ -96,11 +96,17 @@ impl World {
 
 impl Store {
     /// Whether a chunk or tail begins before the end of a gap or of a lost chunk, so that its key
-    /// does not rule out that it has their records.
+    /// does not rule out that it has their records. Tails also stay beside a kept cut's lost one.
     pub(in crate::world) fn may_be_last_copy(&self, key: &str) -> bool {
         objects::name_of(key).is_some_and(|(place, name)| {
             let mut later = self.listing.chunks_from(place, name.base.0).iter();
             later.any(|chunk| chunk.is_gap() || self.losses.is_lost(&chunk.name.key(place)))
+                || Kind::Tail.has(key)
+                    && self
+                        .losses
+                        .keys()
+                        .filter(|lost| self.cuts.named.contains(*lost))
+                        .any(|lost| objects::name_of(lost).is_some_and(|(of, _)| of == place))
         })
     }
 

@@ -88,7 +88,9 @@ impl World {
                 Action::MoveStore => return self.move_store(&line, announced),
                 Action::SkipChunk => {
                     let mut exit = self.command(&format!("{line} --yes"))?;
-                    if exit.code != 0 && exit.json()["corrupt_on_disk"] == true {
+                    // In a cluster, another replica repairs the corrupt records.
+                    let is_stuck = ["lost", "corrupt_on_disk"].map(|key| exit.json()[key] == true);
+                    if exit.code != 0 && is_stuck == [true; 2] && !self.scenario.cluster {
                         exit = self.command(&format!("{line} --yes --force"))?;
                     }
                     let plan = exit.json();
