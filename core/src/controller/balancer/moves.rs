@@ -6,7 +6,7 @@ mod invariants;
 
 use super::Balancer;
 use super::marks::Verdicts;
-use super::round::Round;
+use super::round::{Round, is_excluded};
 use super::slots::{End, Slots, Urgency};
 use super::text::cause;
 use crate::base::balance::{Blocked, Goal, Obstacle, Reason};
@@ -298,7 +298,11 @@ impl Controller {
                     Cause::Resized => factor() >= Some(step.to.len()),
                     _ => leader.is_some(),
                 };
-            if !is_current {
+            // The topic may have been pinned since the plan.
+            let is_optional = step.reason.goal().is_some() && step.reason != Reason::LostNode;
+            let is_pinned =
+                || metadata.topic_by_id(place.0).is_some_and(|t| is_excluded(metadata, t));
+            if !is_current || is_optional && !step.is_redirect && is_pinned() {
                 continue;
             }
             let added = step.to.iter().copied().filter(|node| !step.from.contains(node));

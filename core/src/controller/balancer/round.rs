@@ -11,7 +11,7 @@ use crate::config::topic::TopicConfig;
 use crate::metadata::members::nodes::is_true;
 use crate::metadata::placement::goals::{self, Momentum, Node, Outcome, Planner, Rules, State};
 use crate::metadata::settings::elements;
-use crate::metadata::{NodeId, Partition, PartitionId, Resource, Topic};
+use crate::metadata::{Metadata, NodeId, Partition, PartitionId, Resource, Topic};
 use sordini_btree::BTreeSet;
 use sordini_mutant::mutant;
 use std::cell::OnceCell;
@@ -54,6 +54,12 @@ struct TopicFacts {
     replicas_max: usize,
     /// Resolved only for a topic that is tiered or written to.
     config: OnceCell<TopicConfig>,
+}
+
+/// Whether a topic has `balance=false`.
+pub(super) fn is_excluded(metadata: &Metadata, topic: &Topic) -> bool {
+    let settings = metadata.configs(&Resource::topic(&topic.name));
+    settings.get(TOPIC_BALANCE).is_some_and(|value| !is_true(value))
 }
 
 /// The local size that retention keeps a partition at, with `rate` bytes a second. It deletes whole
@@ -209,7 +215,7 @@ impl Round {
                 topic: topic.partitions.first().map_or(0, |first| first.log.0 as usize),
                 needs_store: is_tiered(settings),
                 is_internal: topic.internal(),
-                is_pinned: settings.get(TOPIC_BALANCE).is_some_and(|value| !is_true(value)),
+                is_pinned: is_excluded(view.metadata, topic),
                 leader_racks: self.planner.add_leader_racks(&Vec::from_iter(elements(racks))),
                 ..goals::Partition::default()
             };
