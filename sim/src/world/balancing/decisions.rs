@@ -345,12 +345,17 @@ impl Case<'_> {
                 return Err(format!("it has to rest for {} ms after: {earlier}", rest / MS));
             }
         }
-        // A copy without a leader takes no slot, nor does one that stands still.
+        // A copy without a leader or a quorum takes no slot, nor does one that stands still.
+        let stores = |id: &&u32| {
+            let node = &self.world.nodes[**id as usize];
+            node.listening && node.shard.node().room() != sordini_log::Room::ReadOnly
+        };
         let is_settled = self.timeline.changed_at() + 2 * SECOND < one.at;
         for id in one.added().filter(|_| is_settled) {
             let copies = after.own_running().filter(|other| {
                 other.added().any(|to| to == id)
                     && self.world.leader(other.log).is_some()
+                    && 2 * other.from.iter().filter(stores).count() > other.from.len()
                     && other.reason.goal() == Some(goal)
                     && other.at + STALL > one.at
             });
