@@ -24,6 +24,14 @@ fn hide(overview: &mut MirrorOverview, rights: Rights<'_>) {
     overview.fenced.iter_mut().for_each(|(topic, _)| hide_topic(topic));
     for mirror in &mut overview.mirrors {
         mirror.topics.iter_mut().for_each(|topic| hide_topic(&mut topic.topic));
+        // These texts can name any of the mirror's topics.
+        if mirror.topics.iter().any(|topic| topic.topic == HIDDEN) {
+            for text in [&mut mirror.stop_error, &mut mirror.stop_progress] {
+                if !text.is_empty() {
+                    *text = format!("{HIDDEN} (needs Describe on all of the mirror's topics)");
+                }
+            }
+        }
         for note in &mut mirror.not_copied {
             match note.kind.as_str() {
                 "topic" | "config" => hide_topic(&mut note.name),
