@@ -217,8 +217,9 @@ impl Copier {
         }
     }
 
-    /// The same for the first response of a connection, which may begin the comparison.
-    pub fn on_new_connection(&mut self) {
+    /// The same, but keeps a small comparison that has nothing from the source yet: the next
+    /// response may begin it.
+    pub fn on_interruption(&mut self) {
         if self.running_comparison().is_none_or(|c| c.has_begun() || c.is_wide()) {
             self.distrust();
         }
@@ -577,7 +578,7 @@ impl Copier {
     pub fn on_error(&mut self, log: &Draft<'_>, problem: String) {
         // Without IDs or epochs, a new topic or an interim leader leaves no other trace.
         if self.route.as_ref().is_some_and(|route| route.topic.is_zero() || route.epoch < 0) {
-            self.distrust();
+            self.on_interruption();
         }
         self.delay(log, problem);
     }

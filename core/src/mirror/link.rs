@@ -226,7 +226,7 @@ impl Link {
         if reply.is_first {
             for log in &self.logs {
                 if let Some(copier) = owner.copiers.get_mut(log) {
-                    copier.on_new_connection();
+                    copier.on_interruption();
                 }
             }
         }
