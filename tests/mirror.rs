@@ -212,6 +212,24 @@ fn a_copy_takes_only_local_changes_and_its_mirror_needs_acls() {
 }
 
 #[test]
+fn the_error_of_a_cut_over_names_no_hidden_topic() {
+    let dir = scratch();
+    let open = ["--set", AUTHORIZER, "--set", "allow.everyone.if.no.acl.found=true"];
+    let (old, new) = pair(dir.path(), [&[], &open]);
+    let _open = old.open_transaction("orders");
+    new.await_open("orders");
+    until("an error that names the topic", || {
+        new.refused("mirror stop old --yes --timeout 1s");
+        let shown = new.ok("mirror describe");
+        shown.lines().any(|line| line.contains("was undone") && line.contains("orders"))
+    });
+
+    new.ok("acl add alice read --topic orders");
+    let shown = new.mirrors().to_string() + &new.ok("mirror describe");
+    assert!(shown.contains("needs Describe") && !shown.contains("orders"), "{shown}");
+}
+
+#[test]
 fn a_group_that_moves_at_once_continues_at_its_last_commit() {
     let dir = scratch();
     let (old, new) = pair(dir.path(), [&[], &[]]);
