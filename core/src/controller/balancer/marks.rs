@@ -86,7 +86,7 @@ impl View<'_> {
         let (mut count, mut affected, mut racks) =
             (0, 0, BTreeMap::<String, (usize, usize)>::new());
         // A node that is only slow in some reports has no mark, but may share the cause.
-        let mut doubtful = 0;
+        let (mut likely, mut doubtful) = (0, 0);
         for (node, verdict) in members {
             let report = self.balancer.term.reports.of(*node);
             let is_down = verdict.down_ms.is_some();
@@ -96,6 +96,10 @@ impl View<'_> {
                 || report.is_some_and(|report| report.syncs.is_suspect())
                 || verdict.symptom.as_ref().is_some_and(|symptom| symptom.is_lasting);
             (count, affected) = (count + 1, affected + usize::from(is_down || is_ill));
+            let is_slow = report.is_some_and(|report| {
+                report.syncs.is_often_excessive() || report.pauses.is_often_excessive()
+            });
+            likely += usize::from(is_down || is_ill || is_slow);
             let was_slow = report.is_some_and(|report| report.syncs.was_excessive());
             doubtful += usize::from(is_down || is_ill || was_slow || service == Service::Behind);
             if let Some(rack) = &verdict.rack {
@@ -113,7 +117,7 @@ impl View<'_> {
             let brake = match mutant!(V07, is_rack_down, false) {
                 true => Some(Obstacle::RackDown),
                 false if verdict.down_ms.is_none() && may_be_shared => Some(Obstacle::SharedCause),
-                false => is_shared.then_some(Obstacle::SharedCause),
+                false => are_many(likely).then_some(Obstacle::SharedCause),
             };
             self.judge_absence(*node, verdict, brake);
             self.judge_trouble(*node, verdict, (is_shared, may_be_shared));
@@ -146,6 +150,13 @@ impl View<'_> {
         }))
     }
 
+    /// Until they arrive, a new controller cannot tell whether a brake holds.
+    fn awaits_first_reports(&self) -> bool {
+        let (term, now) = (&self.balancer.term, self.now.mono);
+        term.began.is_none_or(|at| now.ms_since(at) < self.config.interval_ms)
+            && !term.reports.is_complete(now)
+    }
+
     fn judge_absence(&self, node: NodeId, verdict: &mut Verdict, brake: Option<Obstacle>) {
         let (config, seen, marks) =
             (&self.config, self.balancer.watch.of(node), &mut verdict.marks);
@@ -160,9 +171,10 @@ impl View<'_> {
         let is_reached = seen.is_up && seen.condition.is_some();
         marks.is_lost &= !(is_reached && seen.absence.has_recovered(config.absence_ms()));
         if !marks.is_lost && (is_dead || is_useless) && !self.metadata.is_leaving(node) {
-            let brake = brake.filter(|_| !(is_dead && config.forces_replacement()));
+            let is_forced = is_dead && config.forces_replacement();
+            let brake = brake.filter(|_| !is_forced);
             verdict.brake = brake.map(|obstacle| (Goal::Replication, obstacle));
-            marks.is_lost = brake.is_none();
+            marks.is_lost = is_forced || brake.is_none() && !self.awaits_first_reports();
         }
         match verdict.down_ms {
             None => (marks.unreachable_since_ms, marks.rack) = (None, None),

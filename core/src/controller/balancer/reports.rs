@@ -53,9 +53,17 @@ pub(super) struct Latency {
     suspect_at: Option<Mono>,
     /// When it was last excessive at all, while that is recent.
     excessive_at: Option<Mono>,
+    /// Whether the last values were excessive, the latest in bit 0, and how many there are.
+    history: u8,
+    samples: u32,
 }
 
 impl Latency {
+    fn record(&mut self, value: u64, now: Mono) {
+        self.latest = Some((value, now));
+        (self.history, self.samples) = (self.history << 1, (self.samples + 1).min(u8::BITS));
+    }
+
     pub fn value(&self) -> u64 {
         self.latest.map_or(0, |(value, _)| value)
     }
@@ -80,6 +88,7 @@ impl Latency {
         let stands_out = value > (SLOW_FACTOR * self.usual).min(self.usual.saturating_add(lead));
         self.is_high = value > limit.max(self.usual);
         let is_excessive = value > limit && mutant!(V07, stands_out, true) && is_fresh(at);
+        self.history |= u8::from(is_excessive);
         self.excessive_since = is_excessive.then_some(self.excessive_since.unwrap_or(at));
         self.is_lasting =
             self.excessive_since.is_some_and(|since| at.ms_since(since) >= lasting_ms);
@@ -94,6 +103,12 @@ impl Latency {
     /// Whether any recent value was excessive.
     pub fn was_excessive(&self) -> bool {
         self.excessive_at.is_some()
+    }
+
+    /// Whether at least half of the last values were. A new controller knows this long before it
+    /// knows `is_lasting`.
+    pub fn is_often_excessive(&self) -> bool {
+        self.was_excessive() && 2 * self.history.count_ones() >= self.samples
     }
 
     /// Unlike `is_lasting`, this outlasts a single good report.
@@ -189,9 +204,9 @@ impl Reports {
         let Some((.., logs, bytes)) = known.arriving.take() else { return false };
         (known.node, known.at, known.logs) = (node, now, Some((Arc::new(logs), bytes)));
         (known.retry, known.missing_since) = (None, None);
-        known.pauses.latest = Some((node.paused_percent, now));
+        known.pauses.record(node.paused_percent, now);
         if node.sync_us > 0 {
-            known.syncs.latest = Some((node.sync_us, now));
+            known.syncs.record(node.sync_us, now);
         }
         if node.uptime_ms > self.uptime_ms(now) {
             self.uptime = Some((node.uptime_ms, now));
@@ -417,6 +432,20 @@ impl Balancer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn neither_one_good_report_nor_one_bad_report_outweighs_the_others() {
+        for (values, expected) in
+            [(&[200][..], true), (&[200, 200, 1], true), (&[1, 1, 200], false), (&[], false)]
+        {
+            let mut latency = Latency::default();
+            for value in values {
+                latency.record(*value, Mono(0));
+                latency.judge(&[1, 1, *value], (50, u64::MAX), 1000, |_| true);
+            }
+            assert_eq!(latency.is_often_excessive(), expected, "{values:?}");
+        }
+    }
 
     #[test]
     fn less_keeps_a_mark_than_begins_one() {

@@ -281,12 +281,7 @@ impl Case<'_> {
             |id: u32| self.before.lost.contains(&id) || self.before.draining.contains(&id);
         let counted = || self.layout.nodes.values().filter(|node| !is_handled(node.id));
         let is_down = |id: u32| timeline.was(id, State::Down, now, NOTICE - REACTION);
-        // One good report restarts the time for a slow mark, and only that spares a dead node.
-        let is_dead = timeline.state(id) == State::Down;
         let is_slow = |id: u32| {
-            if is_dead {
-                return self.layout.nodes[&id].mark.is_some();
-            }
             let mut busy = self.layout.partitions.iter().filter(|partition| partition.rate > 0);
             timeline.was(id, State::Slow, now, 12 * settings.interval + SECOND)
                 && busy.any(|partition| partition.replicas.contains(&id))
