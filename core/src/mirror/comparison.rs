@@ -17,6 +17,8 @@ use std::ops::{Range, RangeInclusive};
 
 /// The first window in offsets, and the factor by which it grows.
 const WINDOW: u64 = 16;
+/// A shorter retention of tombstones does not make a waiting comparison restart more often.
+const LIFE_MS_MIN: u64 = 10_000;
 /// The first window is shorter if its batches exceed this many bytes.
 const WINDOW_BYTES: usize = 256 << 10;
 /// The copy's last records that are compared by offset, whatever their keys.
@@ -108,6 +110,8 @@ pub(super) struct Comparison {
     undecided: BTreeSet<i64>,
     /// Below this offset, the source may have records that were not looked at.
     unsearched: u64,
+    /// Whether the source's log start has narrowed it.
+    is_narrowed: bool,
 }
 
 impl Comparison {
@@ -125,6 +129,7 @@ impl Comparison {
             hashes: 0..=u64::MAX,
             anchor: None,
             unsearched: 0,
+            is_narrowed: false,
             unseen: premises.open.keys().copied().collect(),
             undecided: premises.open.keys().copied().collect(),
             premises,
@@ -142,7 +147,19 @@ impl Comparison {
 
     /// Whether it relies on something that the source has sent.
     pub fn has_begun(&self) -> bool {
-        self.passes > 0 || self.position > self.from
+        self.passes > 0 || self.position > self.from || self.is_narrowed
+    }
+
+    /// Whether tombstones that it takes for unexpired may soon be gone from the source.
+    pub fn is_outdated(&self, wall_ms: i64) -> bool {
+        let Range { start, end } = self.premises.unexpired;
+        start < end && wall_ms.abs_diff(end) > (end.abs_diff(start) / 2).max(LIFE_MS_MIN)
+    }
+
+    /// The source has nothing below `start`.
+    pub fn on_source_start(&mut self, start: u64) {
+        self.is_narrowed = true;
+        self.start_at(start);
     }
 
     /// The copy's records before `to` cannot be read.

@@ -225,6 +225,13 @@ impl Copier {
         }
     }
 
+    /// Restarts a comparison that has waited too long for the source's first records.
+    pub fn expire_comparison(&mut self, wall_ms: i64) {
+        if self.running_comparison().is_some_and(|c| !c.has_begun() && c.is_outdated(wall_ms)) {
+            self.distrust();
+        }
+    }
+
     /// The offset to fetch.
     pub fn position(&self, log: &Draft<'_>) -> Option<u64> {
         match &self.check {
@@ -526,7 +533,7 @@ impl Copier {
                 self.suspect(log, Cause::Truncated, end);
             }
             Check::Comparing { comparison, .. } => {
-                comparison.start_at(start);
+                comparison.on_source_start(start);
                 if let Some(agreement) = comparison.if_disjoint() {
                     self.check = Check::Passed(agreement);
                 }
@@ -580,6 +587,7 @@ impl Copier {
         if self.route.as_ref().is_some_and(|route| route.topic.is_zero() || route.epoch < 0) {
             self.on_interruption();
         }
+        self.expire_comparison(log.now.wall.0);
         self.delay(log, problem);
     }
 

@@ -227,6 +227,7 @@ impl Link {
             for log in &self.logs {
                 if let Some(copier) = owner.copiers.get_mut(log) {
                     copier.on_interruption();
+                    copier.expire_comparison(port.wall());
                 }
             }
         }
