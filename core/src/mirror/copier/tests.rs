@@ -133,3 +133,20 @@ fn an_error_starts_a_comparison_where_ids_or_epochs_are_missing() {
         assert_eq!(copier.is_verified(), is_trusted);
     }
 }
+
+#[test]
+fn an_error_keeps_the_records_read_unless_they_are_narrowed_or_outdated() {
+    let logs = Log { end: 5, ..Log::default() };
+    for (is_narrowed, wall_ms, is_kept) in
+        [(false, 0, true), (true, 0, false), (false, 60_000, false)]
+    {
+        let (mut copier, mut log) = offered(&logs, &[]);
+        copier.route = verified(Uuid::ZERO, 0).route;
+        if is_narrowed {
+            copier.on_out_of_range(&mut log, 0, 2);
+        }
+        log.now.wall.0 = wall_ms;
+        copier.on_error(&log, String::new());
+        assert_eq!(!copier.is_unread(), is_kept, "{is_narrowed} {wall_ms}");
+    }
+}
