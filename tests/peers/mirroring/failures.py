@@ -68,7 +68,8 @@ def lost_topics(source: Source, target: Target) -> None:
         target.mirror("pause", LOST["recreated"])
     source.delete(LOST["deleted"])
     source.delete(LOST["recreated"])
-    source.create(LOST["recreated"], 1)
+    # With ZooKeeper, a topic leaves the metadata before its deletion is complete.
+    eventually("its name is free", lambda: source.create(LOST["recreated"], 1))
     for topic in (LOST["recreated"], LOST["overtaken"]):
         source.write(APP, topic, numbers(100) + numbers(200))
     source.trim(LOST["overtaken"], 0, 2 * RECORDS)
