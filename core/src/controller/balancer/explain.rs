@@ -63,8 +63,9 @@ impl View<'_> {
         let (metadata, id) = (&self.metadata, node.0);
         let partition = metadata.partition_at(place)?;
         let survivor = partition.members.survivor(|voter| voter.node == node)?.node;
+        let shrinks = partition.target[..] == [survivor];
         let applies = metadata.feature_level() >= FeatureLevel::PAIR_REPAIR
-            && !metadata.balance().is_lost(node)
+            && (shrinks || !metadata.balance().is_lost(node))
             && metadata.has_replica(partition, survivor)
             && self.balancer.watch.of(survivor).is_up;
         let mut text = format!(
@@ -73,6 +74,9 @@ impl View<'_> {
         );
         if metadata.is_leaving(node) {
             text += &format!(", which needs `sordini cluster decommission {id} --cancel`");
+        }
+        if shrinks {
+            text += ". Cancel its reassignment first";
         }
         applies.then_some(text)
     }

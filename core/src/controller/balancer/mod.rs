@@ -97,7 +97,9 @@ impl View<'_> {
     fn sender(&self, partition: &Partition) -> Option<NodeId> {
         self.leader(partition.log).or_else(|| {
             let node = self.metadata.sole_source(partition)?.node;
-            self.balancer.watch.of(node).is_up.then_some(node)
+            // Without a replacement to copy to, a shrink needs the lost replica's vote.
+            let is_stuck = partition.target[..] == [node] && partition.members.incoming.is_empty();
+            (self.balancer.watch.of(node).is_up && !is_stuck).then_some(node)
         })
     }
 
