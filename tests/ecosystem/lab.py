@@ -23,7 +23,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any
 
-from nodes import Nodes
+from nodes import Nodes, reserve_address
 from security import ACLS, PLAIN_USER, USER, Security
 
 HERE = Path(__file__).resolve().parent
@@ -191,12 +191,12 @@ class Lab:
     def kafka(self, name: str = "kafka") -> str:
         """Starts Apache Kafka beside it. Returns its address."""
         jars = self.jars("kafka", *kafka("kafka_2.13"))
-        port = free_port()
+        address, controller = reserve_address(), reserve_address()
         properties = {
             "process.roles": "broker,controller",
             "node.id": 1,
-            "controller.quorum.voters": f"1@127.0.0.1:{port + 1}",
-            "listeners": f"PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{port + 1}",
+            "controller.quorum.voters": f"1@{controller}",
+            "listeners": f"PLAINTEXT://{address},CONTROLLER://{controller}",
             "controller.listener.names": "CONTROLLER",
             "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT",
             "log.dirs": self.home / f"{name}-data",
@@ -209,7 +209,6 @@ class Lab:
         storage = self.java(jars, "kafka.tools.StorageTool", "format", "-t", "AAAAAAAAQACAAAAAAAAAAQ", "-c", config)
         subprocess.run([str(word) for word in storage], check=True, capture_output=True)
         self.start(name, self.java(jars, "kafka.Kafka", config))
-        address = f"127.0.0.1:{port}"
         listed = ["kcat", "-b", address, "-L", "-m", "2"]
         answers = lambda: subprocess.run(listed, capture_output=True, check=False).returncode == 0  # noqa: E731
         self.until(f"{name} is ready at {address}", answers)

@@ -12,6 +12,8 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[1] / "peers"))
 from launcher import Processes, reserve_address
 
+__all__ = ["Nodes", "reserve_address"]
+
 DOWN_SECONDS = 5.0
 # Long enough for leaderships to return, so that the next kill hits leaders again.
 HEALTHY_SECONDS = 12.0
