@@ -17,6 +17,8 @@ public class Echo {
         keys.put("group.id", args[1]);
         keys.put("enable.auto.commit", "false");
         keys.put("auto.offset.reset", "earliest");
+        // The default only from Kafka 4.0 on.
+        keys.put("metadata.recovery.strategy", "rebootstrap");
         var producer = new KafkaProducer<>(keys, new StringSerializer(), new StringSerializer());
         var text = new StringDeserializer();
         var consumer = new KafkaConsumer<>(keys, text, text);
