@@ -102,7 +102,9 @@ def lost_tails(source: Source, target: Target) -> None:
     for file, size in sizes.items():
         os.truncate(file, size)
     source.start()
-    expect_equal("the end on Kafka", source.ends(CUT["diverged"]), [RECORDS])
+    # With ZooKeeper, a broker lists its peers before it knows the topics.
+    ends = until("Kafka has its topics", lambda: source.ends(CUT["diverged"]))
+    expect_equal("the end on Kafka", ends, [RECORDS])
     source.write(APP, CUT["diverged"], numbers(200) + numbers(300))
     target.mirror("resume", CUT["diverged"])
     await_failures(target, CUT)
