@@ -4,6 +4,7 @@ import os
 import statistics
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple
 
@@ -59,6 +60,10 @@ class Series(NamedTuple):
         if min(len(first), len(last)) < 2:
             return "too few samples"
         before, after = statistics.quantiles(first)[-1], statistics.quantiles(last)[0]
+        # Noise hides a slow rise from the quartiles, but not from medians that rise each time.
+        medians = [statistics.median(part) for part in self.parts[PARTS // 2 - 1 :] if part]
+        if all(earlier < later for earlier, later in pairwise(medians)):
+            before, after = medians[0], medians[-1]
         if after > before * (1 + GROWTH) + SLACK[self.measure]:
             return f"grows from {before:.0f} to {after:.0f}"
         return None

@@ -70,6 +70,9 @@ class ResourcesTest(unittest.TestCase):
         self.assertIn("grows", self.verdict(lambda second: 10 * second + 20 * (second % 300)))
         self.assertIn("grows", self.verdict(lambda second: 20_000 if second < 6000 else 30_000))
 
+    def test_noise_does_not_hide_a_slow_rise(self) -> None:
+        self.assertIn("grows", self.verdict(lambda second: 9000 + 2 * second + 30 * (second % 300)))
+
     def test_a_series_without_samples_is_not_flat(self) -> None:
         faults = [series.fault() for series in divide([], ["n"], HOURS)]
         self.assertEqual(faults, ["too few samples"] * len(SLACK))
