@@ -46,6 +46,10 @@ const BUSY_PURGE_MS: c_long = 60_000;
 const INTERVAL: Duration = Duration::from_secs(2);
 /// A process that used less CPU in an interval is idle.
 const IDLE_CPU: Duration = Duration::from_millis(100);
+/// One that used less has a light load, under which it may never be idle.
+const LIGHT_CPU: Duration = Duration::from_millis(500);
+/// A small heap is released after so many such intervals in a row.
+const LIGHT_INTERVALS: u32 = 5;
 /// The least and the most time between two checks of the resident size, ms.
 const CHECK_MS: (u64, u64) = (5, 100);
 /// Threads release their pages when the resident size has changed by more than this.
@@ -145,11 +149,14 @@ pub fn set_budget(bytes: u64) {
 
 fn watch(has_huge_pages: bool) {
     let (mut is_busy, mut is_huge, mut released_at) = (false, false, 0);
-    let mut interval = (Instant::now(), cpu_time());
+    let (mut interval, mut light_intervals) = ((Instant::now(), cpu_time()), 0);
     loop {
         let is_over = interval.0.elapsed() >= INTERVAL;
-        is_busy = is_busy && !is_over || cpu_time().saturating_sub(interval.1) >= IDLE_CPU;
+        let used = cpu_time().saturating_sub(interval.1);
+        is_busy = is_busy && !is_over || used >= IDLE_CPU;
         if is_over {
+            light_intervals =
+                if used < LIGHT_CPU { light_intervals % LIGHT_INTERVALS + 1 } else { 0 };
             interval = (Instant::now(), cpu_time());
         }
         let resident = os::resident_bytes().unwrap_or(0);
@@ -160,7 +167,9 @@ fn watch(has_huge_pages: bool) {
         if std::mem::replace(&mut is_huge, wants_huge) != wants_huge {
             os::allow_huge_pages(wants_huge);
         }
-        if room == 0 || is_over && !is_busy {
+        let is_small = resident <= SMALL_HEAP_BYTES;
+        let has_time = is_over && (!is_busy || is_small && light_intervals == LIGHT_INTERVALS);
+        if room == 0 || has_time {
             // SAFETY: it has no preconditions, and is thread-safe.
             unsafe { mi_collect(true) };
             if is_compact() {
@@ -168,7 +177,7 @@ fn watch(has_huge_pages: bool) {
             }
         }
         // It takes a pass over the event loop's pages, so it must be worth that.
-        let is_due = is_over && !is_busy || room == 0 && resident <= SMALL_HEAP_BYTES;
+        let is_due = has_time || room == 0 && is_small;
         if is_due && resident.abs_diff(released_at) > RELEASE_BYTES_MIN {
             released_at = resident;
             RELEASES.fetch_add(1, Ordering::Relaxed);

@@ -224,6 +224,9 @@ fn start_thread() -> std::io::Result<(Handle, oneshot::Sender<()>)> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .thread_name("store-io")
+        // Threads take turns, so a trickle of requests would keep them all, each with the
+        // allocator's pages for the largest objects that it has read.
+        .thread_keep_alive(Duration::from_millis(500))
         .build()?;
     let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel());
     std::thread::Builder::new().name("store".into()).spawn(move || {
