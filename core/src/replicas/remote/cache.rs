@@ -383,8 +383,7 @@ impl RemoteCache {
             (self.is_dirty, self.has_progress) = (true, true);
         }
         if self.expires_at.take_if(|at| *at <= now).is_some() {
-            self.streams.expire(now).into_iter().for_each(|id| self.release(id));
-            self.runs.expire(now);
+            self.expire_runs(now);
             self.footers.expire(now);
             self.suspects.retain(|_, at| now < at.after_ms(SUSPECT_MS));
             let is_empty = self.streams.is_empty() && self.bytes() == 0;
@@ -414,6 +413,17 @@ impl RemoteCache {
         self.footers.bytes + self.runs.bytes
     }
 
+    fn expire_runs(&mut self, now: Mono) {
+        self.streams.expire(now).into_iter().for_each(|id| self.release(id));
+        for (part, entry) in self.runs.entries.iter_mut() {
+            let stream = entry.holder.and_then(|holder| self.streams.get((part.log, holder)));
+            if stream.is_some_and(|stream| stream.forfeits(entry.base.max(part.chunk.base), now)) {
+                entry.holder = None;
+            }
+        }
+        self.runs.expire(now);
+    }
+
     fn release(&mut self, (log, reader): StreamId) {
         for (_, entry) in self.runs.entries.range_mut(parts_of(log)) {
             entry.holder.take_if(|holder| *holder == reader);
@@ -430,4 +440,27 @@ fn parts_of(log: LogId) -> RangeInclusive<Part> {
     let first = Part { log, chunk: ChunkName::default(), next: None };
     let chunk = ChunkName { base: Offset(u64::MAX), ..first.chunk };
     first..=Part { chunk, ..first }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::ConnId;
+
+    #[test]
+    fn an_absent_reader_keeps_its_next_run_longer_than_its_read_ahead() {
+        let (mut cache, at) = (RemoteCache::default(), Mono::default());
+        let (log, reader) = (LogId(1), Reader::Fetch(ConnId(1)));
+        cache.visit((log, reader), Offset(0), at);
+        for (base, bytes) in [(Offset(0), 1), (Offset(10), 100)] {
+            let part = Part { log, chunk: ChunkName::default(), next: Some(Offset(base.0 + 10)) };
+            let state = State::Run(Run { batches: Vec::new(), aborted: Vec::new() }.into());
+            let holder = Some(reader);
+            cache.runs.insert(part, Entry { state, base, bytes, at, is_used: false, holder });
+        }
+        for (minutes, bytes) in [(1, 101), (3, 1), (59, 1), (61, 0)] {
+            cache.expire_runs(at.after_ms(minutes * 60_000));
+            assert_eq!(cache.bytes(), bytes, "after {minutes} minutes");
+        }
+    }
 }
