@@ -115,9 +115,14 @@ impl View<'_> {
         {
             return None;
         }
+        let isr = self.replicas.leaders.isr(partition.log);
         let can_store = |node: NodeId| {
             let seen = watch.of(node);
+            // A full disk takes a replica set, but not the records that must precede it.
+            let stays_behind = seen.condition == Some(Condition::DiskFull)
+                && isr.is_some_and(|isr| !isr.contains(&node));
             seen.is_up
+                && !stays_behind
                 && !self.balancer.term.reports.is_hung(node)
                 && !matches!(seen.condition, Some(Condition::Stalled | Condition::Lagging))
         };
