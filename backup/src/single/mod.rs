@@ -40,6 +40,8 @@ const HEARD_WITHIN: Duration = Duration::from_secs(30);
 const LOOK: Duration = Duration::from_millis(10);
 /// So often files may go while they are copied. Each time less is left to copy.
 const PASSES_MAX: u32 = 20;
+/// So many checkpoints may be outdated when they appear. Nothing is copied for those.
+const OUTDATED_MAX: u32 = 200;
 
 /// What a backup has done.
 #[derive(Clone, Debug)]
@@ -73,7 +75,7 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
     }
     let mut places = Places::new(disk, dir, &backup.checkpoint)?;
     let first = number(host, data)?;
-    let (mut copied, mut pass) = (0_u64, 0);
+    let (mut copied, mut pass, mut outdated) = (0_u64, 0, 0);
     // The logs that have lost files go first, before the broker can remove more of them.
     let mut volatile = BTreeSet::<LogId>::new();
     let (mut pins, mut suspects) = (Pins::default(), Suspects::new());
@@ -83,7 +85,6 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
             "the broker removes files faster than they can be copied, and too few can be kept \
              open: free space on its disk, raise `ulimit -n`, or back up with --broker"
         );
-        pass += 1;
         let mut checkpoint = next_checkpoint(host, data)?;
         refuse_strangers(&checkpoint, &backup, dir)?;
         let sources: Vec<LogDir> = checkpoint.logs.iter().map(|log| log.dir.clone()).collect();
@@ -98,8 +99,15 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
         if mutant!(E05, !volatile.is_empty(), false)
             && (pins.renew(disk, data, &order, &known) == Copied::Gone || !is_whole)
         {
+            outdated += 1;
+            ensure!(
+                outdated < OUTDATED_MAX,
+                "the broker deletes segments in less time than a checkpoint takes: raise \
+                 segment.ms or segment.bytes, or back up with --broker"
+            );
             continue;
         }
+        pass += 1;
         let missing = |log: &SavedLog| -> u64 {
             let known = |name| known.get(&(log.dir.log, name)).copied().unwrap_or(0);
             log.segments.iter().map(|s| s.bytes.saturating_sub(known(s.name()))).sum()
