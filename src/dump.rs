@@ -7,7 +7,10 @@ use crate::output::{OutputError, print, visible, visible_lines};
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use clap::Args;
+use sordini_core::metadata::Committed;
+use sordini_core::partition::Saved;
 use sordini_log::disk::LogFile;
+use sordini_log::format::{Part, section};
 use sordini_log::{checkpoint, journal, segment};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -30,7 +33,7 @@ pub fn run(args: &DumpArgs) -> Result<()> {
     let bytes = Bytes::from(bytes);
     match Kind::of(path, &bytes)? {
         Kind::Journal => lines(journal::dump(bytes)),
-        Kind::Checkpoint => lines(checkpoint::dump(bytes)),
+        Kind::Checkpoint => lines(checkpoint::dump(bytes.clone()).chain(leader_epochs(bytes))),
         Kind::Segment => {
             let name = path.file_name().and_then(|name| LogFile::parse(name.to_str()?));
             match name {
@@ -83,6 +86,22 @@ impl Kind {
             ),
         })
     }
+}
+
+/// Counts the only part of a checkpoint that grows with elections. `None` if any is unreadable.
+fn leader_epochs(file: Bytes) -> Option<String> {
+    let mut count = 0;
+    for saved in checkpoint::Checkpoint::decode(file).ok()?.sections {
+        Part::Section(saved.name).known(saved.version.into()).ok()?;
+        if saved.name == section::PARTITION {
+            count += Saved::load(saved.version, &saved.bytes)?.history.entries().len();
+        } else if saved.name == section::METADATA {
+            let committed = Committed::load(saved.version, &saved.bytes).ok()?;
+            let metadata = committed.drafted_state().ok()?;
+            count += metadata.manifests().map(|(_, m)| m.epochs.entries().len()).sum::<usize>();
+        }
+    }
+    Some(format!("leader epochs of local and tiered records: {count}"))
 }
 
 fn lines(lines: impl Iterator<Item = String>) -> Result<()> {

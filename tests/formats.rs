@@ -327,6 +327,7 @@ fn goes_on(format: u32, name: &str) {
     }
     for (file, said) in [
         ("checkpoint/current", "section 2 of log 3"),
+        ("checkpoint/current", "leader epochs of local and tiered records: "),
         ("journal/00000001.journal", "frames, synced through commit batch"),
         ("orders-0/00000000000000000000.log", "offset"),
         ("orders-0/partition.metadata", "log_id: "),
