@@ -49,7 +49,7 @@ pub(super) struct Meter {
     conns: Vec<Connection>,
     /// The connections on which a consumer has fetched.
     consumers: u64,
-    largest_request: u64,
+    pub(super) largest_request: u64,
     largest_message: u64,
     largest_download: u64,
     idle: idle::Idle,

@@ -25,6 +25,9 @@ impl World {
         let metadata = self.nodes[id as usize].shard.node().metadata();
         let known = &mut self.store.listed.0;
         if !self.scenario.broker.remote.is_writable() || metadata.end() <= *known {
+            if metadata.end() < *known {
+                self.note_untiered_starts(id);
+            }
             return Ok(());
         }
         let is_restored = std::mem::replace(known, metadata.end()).0 == 0;

@@ -82,7 +82,7 @@ fn is_healthy(world: &World, node: &Node) -> bool {
     let strikes = world.strikes.iter().filter(|s| scenario.faults[s.spec].name() != "disk_full");
     let mut hits = strikes.filter_map(|strike| strike.hit.as_ref());
     let has_usable_disk = || match scenario.cluster {
-        true => has_space(world, node),
+        true => has_space(world, node) && takes_largest_batch(world, node),
         // No other node can repair what a single one has read.
         false => platter.free() > scenario.storage.reserve_bytes / 2 && platter.counts.bites == 0,
     };
@@ -99,6 +99,14 @@ fn has_space(world: &World, node: &Node) -> bool {
     let is_read_only = node.shard.node().room() == Room::ReadOnly;
     let unwritten = if is_read_only { sizes.backlog_bytes_max } else { 0 };
     node.platter.free() > sizes.reserve_bytes + sizes.reserve_bytes / 4 + unwritten
+}
+
+/// A batch that is too large for the journal's ordinary files needs space for its own.
+fn takes_largest_batch(world: &World, node: &Node) -> bool {
+    let needed = node.shard.node().storage().oversized_bytes(world.meter.largest_request as usize);
+    let sizes = &world.scenario.storage;
+    let taken = sizes.reserve_bytes / 16 + sizes.backlog_bytes_max;
+    needed.is_none_or(|bytes| node.platter.free() > bytes + taken)
 }
 
 /// Whether a replica is intact, and no operator may have dropped it.

@@ -23,11 +23,23 @@ pub(super) struct Evidence {
     readable: BTreeSet<String>,
     /// Those from before a restore, which this cluster's disks need never have had.
     pub inherited: BTreeSet<String>,
+    /// The log start offsets of leaders that had not yet learned of tiering, and so could only
+    /// delete records, not offload them.
+    untiered_starts: BTreeMap<PartitionId, u64>,
     /// When the last pause of a node ended.
     pub resumed_at: Option<Nanos>,
 }
 
 impl World {
+    /// After the turn of a node whose metadata lag.
+    pub(in crate::world) fn note_untiered_starts(&mut self, id: u32) {
+        let replicas = self.nodes[id as usize].shard.node().partitions().values();
+        for led in replicas.filter(|replica| replica.leads().is_some() && !replica.is_tiered()) {
+            let start = self.store.evidence.untiered_starts.entry(led.place()).or_default();
+            *start = led.start().0.max(*start);
+        }
+    }
+
     /// A node reads an object. No chunk may have left the disks that could never be read.
     pub(super) fn check_read(
         &mut self,
@@ -61,7 +73,9 @@ impl World {
         let Some((place, name)) = objects::name_of(key) else { return Ok(()) };
         self.looks.entry(KEPT).or_default().judge();
         let starts = self.starts_of(place);
-        let has_left = starts.is_some_and(|(_, start, local)| start.max(name.base.0) < local);
+        let deleted = self.store.evidence.untiered_starts.get(&place).copied().unwrap_or(0);
+        let first = name.base.0.max(deleted);
+        let has_left = starts.is_some_and(|(_, start, local)| start.max(first) < local);
         // After an unclean election, a short log continues at its manifest's end.
         let is_unclean = self.scenario.mentions("unclean");
         match has_left && !is_unclean && !self.may_have_lost_replicas() {
