@@ -1,9 +1,12 @@
 """Measures the nodes' resources, and judges whether they are flat in the second half of a run."""
 
 import os
+import re
 import statistics
+import subprocess
 from collections.abc import Iterator
 from contextlib import suppress
+from functools import cache
 from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple
@@ -18,7 +21,9 @@ SLACK = {
     "logs": 1024,
     "journal": 1024,
     "metadata": 64,
+    "epochs": 64,
 }
+EPOCH_BYTES = 12
 PARTS = 6
 # The entries of a data directory that are no logs of partitions.
 MEASURE_OF = {"journal": "journal", "checkpoint": "metadata", "__cluster_metadata-0": "metadata"}
@@ -48,6 +53,21 @@ def measure(pid: int, data: Path) -> dict[str, int]:
     return {"memory": memory, "descriptors": descriptors} | {k: v >> 10 for k, v in sizes.items()}
 
 
+def epoch_kib(program: str, data: Path) -> int:
+    """The size of the leader epochs in a node's checkpoints, which stay as long as their records.
+
+    Raises an OSError or a LookupError while a checkpoint is being replaced.
+    """
+    files = (data / "checkpoint").iterdir()
+    return sum(EPOCH_BYTES * count_epochs(program, f, f.stat().st_mtime_ns) for f in files) >> 10
+
+
+@cache
+def count_epochs(program: str, checkpoint: Path, _modified: int) -> int:
+    dump = subprocess.run([program, "dump", checkpoint], capture_output=True, check=False).stdout
+    return int(re.findall(rb"^leader epochs .*: (\d+)$", dump, re.MULTILINE)[0])
+
+
 class Series(NamedTuple):
     subject: str
     measure: str
@@ -64,7 +84,9 @@ class Series(NamedTuple):
         medians = [statistics.median(part) for part in self.parts[PARTS // 2 - 1 :] if part]
         if all(earlier < later for earlier, later in pairwise(medians)):
             before, after = medians[0], medians[-1]
-        if after > before * (1 + GROWTH) + SLACK[self.measure]:
+        # The soak keeps records for ever, so epochs may grow as fast as in the first half.
+        factor = (PARTS - 0.5) / (PARTS // 2 - 0.5) if self.measure == "epochs" else 1
+        if after > factor * before * (1 + GROWTH) + SLACK[self.measure]:
             return f"grows from {before:.0f} to {after:.0f}"
         return None
 
@@ -85,4 +107,5 @@ def table(all_series: list[Series], seconds: float) -> Iterator[str]:
     for series in all_series:
         cells = (f"{statistics.median(part):.0f}" if part else "-" for part in series.parts)
         row = "".join(f"{cell:>9}" for cell in cells)
-        yield f"{series.measure:<12}{series.subject:<11}{row}  {series.fault() or 'flat'}"
+        verdict = series.fault() or ("at most linear" if series.measure == "epochs" else "flat")
+        yield f"{series.measure:<12}{series.subject:<11}{row}  {verdict}"

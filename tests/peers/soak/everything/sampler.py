@@ -8,7 +8,7 @@ from ..audit import History
 from ..clients import Client
 from .clusters import Standby, Tiered
 from .faults import SURVIVOR
-from .resources import JUDGED_MINUTES, SLACK, Sample, divide, measure, table
+from .resources import JUDGED_MINUTES, SLACK, Sample, divide, epoch_kib, measure, table
 
 INTERVAL = 5
 ONE, ALL_NODES, STANDBY = SUBJECTS = [f"node {SURVIVOR}", "all nodes", "standby"]
@@ -19,7 +19,9 @@ def measure_all(cluster: Tiered) -> dict[int, dict[str, int]]:
     measured = {}
     for node, process in cluster.running.copy().items():
         try:
-            measured[node] = measure(process.pid, cluster.data(node))
+            sizes = measure(process.pid, cluster.data(node))
+            epochs = epoch_kib(cluster.program, cluster.data(node))
+            measured[node] = sizes | {"metadata": sizes["metadata"] - epochs, "epochs": epochs}
         except (OSError, LookupError):
             continue
     return measured

@@ -53,11 +53,11 @@ class AuditTest(unittest.TestCase):
 
 
 class ResourcesTest(unittest.TestCase):
-    def verdict(self, memory: Callable[[int], int]) -> str:
-        samples = [Sample(second, "n", "memory", memory(second)) for second in range(0, HOURS, 5)]
-        [series] = (one for one in divide(samples, ["n"], HOURS) if one.measure == "memory")
-        verdict = series.fault() or "flat"
-        self.assertTrue(list(table([series], HOURS))[-1].endswith(verdict))
+    def verdict(self, value: Callable[[int], int], name: str = "memory") -> str:
+        samples = [Sample(second, "n", name, value(second)) for second in range(0, HOURS, 5)]
+        [series] = (one for one in divide(samples, ["n"], HOURS) if one.measure == name)
+        verdict = list(table([series], HOURS))[-1].rsplit("  ", 1)[1]
+        self.assertEqual(series.fault(), verdict if "grows" in verdict else None)
         return verdict
 
     def test_a_warm_up_a_sawtooth_and_spikes_are_flat(self) -> None:
@@ -72,6 +72,11 @@ class ResourcesTest(unittest.TestCase):
 
     def test_noise_does_not_hide_a_slow_rise(self) -> None:
         self.assertIn("grows", self.verdict(lambda second: 9000 + 2 * second + 30 * (second % 300)))
+
+    def test_only_leader_epochs_may_grow_with_time(self) -> None:
+        self.assertEqual(self.verdict(lambda second: second // 10, "epochs"), "at most linear")
+        self.assertIn("grows", self.verdict(lambda second: second // 10, "metadata"))
+        self.assertIn("grows", self.verdict(lambda second: second**2 // 50_000, "epochs"))
 
     def test_a_series_without_samples_is_not_flat(self) -> None:
         faults = [series.fault() for series in divide([], ["n"], HOURS)]
