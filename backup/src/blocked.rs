@@ -20,6 +20,8 @@ pub enum Remedy {
     OmitDirectory(PathBuf),
     /// While compaction removes fewer records.
     SlowCompaction,
+    /// While segments are kept for longer than a checkpoint takes.
+    KeepSegments,
 }
 
 /// Such an error. Find it with [`anyhow::Error::downcast_ref`].

@@ -18,7 +18,7 @@ mod tiered;
 use crate::disk::{Disk, Lock, Mode};
 use crate::host::{Host, Total};
 use crate::resting::{Resting, metadata_of, read_checkpoint, read_journal};
-use crate::{CHECKPOINT_REQUEST, FORMAT_FILE, LOCK_FILE, owned, workers};
+use crate::{CHECKPOINT_REQUEST, FORMAT_FILE, LOCK_FILE, Remedy, owned, workers};
 use anyhow::{Context, Result, bail, ensure};
 use files::{Copied, Copy, Suspects};
 use pins::Pins;
@@ -41,7 +41,7 @@ const LOOK: Duration = Duration::from_millis(10);
 /// So often files may go while they are copied. Each time less is left to copy.
 const PASSES_MAX: u32 = 20;
 /// So many checkpoints may be outdated when they appear. Nothing is copied for those.
-const OUTDATED_MAX: u32 = 200;
+const OUTDATED_MAX: u32 = 20;
 
 /// What a backup has done.
 #[derive(Clone, Debug)]
@@ -100,11 +100,12 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
             && (pins.renew(disk, data, &order, &known) == Copied::Gone || !is_whole)
         {
             outdated += 1;
-            ensure!(
-                outdated < OUTDATED_MAX,
-                "the broker deletes segments in less time than a checkpoint takes: raise \
-                 segment.ms or segment.bytes, or back up with --broker"
-            );
+            if outdated == OUTDATED_MAX {
+                return Err(Remedy::KeepSegments.error(
+                    "the broker deletes new segments in less time than a checkpoint takes: keep \
+                     records longer, or back up with --broker",
+                ));
+            }
             continue;
         }
         pass += 1;

@@ -308,11 +308,19 @@ impl Trial<'_> {
         for run in 0.. {
             let (now, removed) = self.world(|world| (Promise::of(world), audit::removed(world)));
             let is_outrun = |error: &anyhow::Error| {
-                remedy(error) == Some(&Remedy::SlowCompaction)
-                    && self.world(|world| {
-                        let may_be = self.tool == Tool::Backup && self.machine.may_lack_hold(world);
-                        may_be && audit::removed(world) != removed
-                    })
+                self.world(|world| {
+                    let may_be = match remedy(error) {
+                        Some(Remedy::SlowCompaction) => {
+                            self.tool == Tool::Backup && self.machine.may_lack_hold(world)
+                        }
+                        // On an ordinary disk, a checkpoint is quicker than any workload.
+                        Some(Remedy::KeepSegments) => {
+                            world.scenario.pace.disk > crate::scenario::Pace::default().disk
+                        }
+                        _ => false,
+                    };
+                    may_be && audit::removed(world) != removed
+                })
             };
             match self.attempt(run < runs, &|| self.back_up_once(dir))? {
                 None => {
