@@ -49,7 +49,8 @@ pub(super) struct Meter {
     conns: Vec<Connection>,
     /// The connections on which a consumer has fetched.
     consumers: u64,
-    pub(super) largest_request: u64,
+    largest_request: u64,
+    pub(super) largest_produce: u64,
     largest_message: u64,
     largest_download: u64,
     idle: idle::Idle,
@@ -170,7 +171,10 @@ impl World {
         meter.totals[Count::RequestBytes] += len;
         meter.largest_request = meter.largest_request.max(len);
         match frame.get(4..6).map(|key| i16::from_be_bytes([key[0], key[1]])) {
-            Some(ProduceRequest::API_KEY) => meter.totals[Count::Accepted] += len,
+            Some(ProduceRequest::API_KEY) => {
+                meter.totals[Count::Accepted] += len;
+                meter.largest_produce = meter.largest_produce.max(len);
+            }
             Some(FetchRequest::API_KEY | ShareFetchRequest::API_KEY) => {
                 let was_consumer = std::mem::replace(&mut meter.connection(conn).is_consumer, true);
                 meter.consumers += u64::from(!was_consumer);

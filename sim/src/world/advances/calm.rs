@@ -103,7 +103,7 @@ fn has_space(world: &World, node: &Node) -> bool {
 
 /// A batch that is too large for the journal's ordinary files needs space for its own.
 fn takes_largest_batch(world: &World, node: &Node) -> bool {
-    let needed = node.shard.node().storage().oversized_bytes(world.meter.largest_request as usize);
+    let needed = node.shard.node().storage().oversized_bytes(world.meter.largest_produce as usize);
     let sizes = &world.scenario.storage;
     let taken = sizes.reserve_bytes / 16 + sizes.backlog_bytes_max;
     needed.is_none_or(|bytes| node.platter.free() > bytes + taken)

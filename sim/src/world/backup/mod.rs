@@ -314,9 +314,7 @@ impl Trial<'_> {
                             self.tool == Tool::Backup && self.machine.may_lack_hold(world)
                         }
                         // On an ordinary disk, a checkpoint is quicker than any workload.
-                        Some(Remedy::KeepSegments) => {
-                            world.scenario.pace.disk > crate::scenario::Pace::default().disk
-                        }
+                        Some(Remedy::KeepSegments) => world.scenario.pace.disk >= 5 * MS,
                         _ => false,
                     };
                     may_be && audit::removed(world) != removed

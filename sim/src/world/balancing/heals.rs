@@ -107,7 +107,11 @@ impl World {
             |one: &Placed| !one.leader.is_some_and(works) || self.has_broken_target(one.log);
         let stuck = all.iter().filter(|one| stands(one)).count() as u64;
         // Nor may a move wait for a majority that works.
-        let waits = |one: &Placed| !has_majority(one, works) || self.has_broken_target(one.log);
+        let stores = |id: u32| {
+            let node = &self.nodes[id as usize];
+            works(id) && !(node.listening && node.shard.node().room() == Room::ReadOnly)
+        };
+        let waits = |one: &Placed| !has_majority(one, stores) || self.has_broken_target(one.log);
         let waiting = all.iter().filter(|one| waits(one)).count() as u64;
         let is_damaged = self.has_harmed_a_disk() || self.scenario.image.is_some();
         count(said, &[Obstacle::Corrupt]) * u64::from(is_damaged)

@@ -67,7 +67,8 @@ impl World {
             let own = if replica.has_manifest() { replica.log_start().0 } else { 0 };
             (own.max(start), replica.start().0.max(local))
         });
-        Some((log.name.clone(), start, local_start))
+        let deleted = self.store.evidence.untiered_starts.get(&place).copied().unwrap_or(0);
+        Some((log.name.clone(), start.max(deleted), local_start))
     }
 
     /// Whether retention or a client may have raised the log start offset beyond a batch.

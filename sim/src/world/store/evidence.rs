@@ -25,7 +25,7 @@ pub(super) struct Evidence {
     pub inherited: BTreeSet<String>,
     /// The log start offsets of leaders that had not yet learned of tiering, and so could only
     /// delete records, not offload them.
-    untiered_starts: BTreeMap<PartitionId, u64>,
+    pub untiered_starts: BTreeMap<PartitionId, u64>,
     /// When the last pause of a node ended.
     pub resumed_at: Option<Nanos>,
 }
@@ -73,9 +73,7 @@ impl World {
         let Some((place, name)) = objects::name_of(key) else { return Ok(()) };
         self.looks.entry(KEPT).or_default().judge();
         let starts = self.starts_of(place);
-        let deleted = self.store.evidence.untiered_starts.get(&place).copied().unwrap_or(0);
-        let first = name.base.0.max(deleted);
-        let has_left = starts.is_some_and(|(_, start, local)| start.max(first) < local);
+        let has_left = starts.is_some_and(|(_, start, local)| start.max(name.base.0) < local);
         // After an unclean election, a short log continues at its manifest's end.
         let is_unclean = self.scenario.mentions("unclean");
         match has_left && !is_unclean && !self.may_have_lost_replicas() {
