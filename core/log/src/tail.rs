@@ -30,13 +30,15 @@ impl Tail {
     /// What a checkpoint has of a log.
     pub fn saved(last: Option<&Segment>, bytes: Bytes) -> Tail {
         let Some(last) = last else { return Tail::default() };
+        // A slice would keep the whole file in memory while the log is idle.
+        let bytes = Bytes::copy_from_slice(&bytes);
         Tail { segment: last.base, at: last.bytes - bytes.len() as u64, bytes }
     }
 
     /// What the journal has of a batch.
     pub fn of(stored: &Stored) -> Tail {
         let end = stored.at() + stored.head().map_or(0, |head| u64::from(head.bytes));
-        let bytes = stored.tail.clone();
+        let bytes = Bytes::copy_from_slice(&stored.tail);
         Tail { segment: stored.segment(), at: end - bytes.len() as u64, bytes }
     }
 

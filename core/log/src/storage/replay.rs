@@ -17,7 +17,7 @@ use crate::span::Spans;
 use crate::tail::Tail;
 use crate::time::Wall;
 use crate::writer::{DirectoryOwner, DirectoryState, Stale};
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
@@ -235,7 +235,7 @@ fn restore(saved: SavedLog, starts: &BTreeMap<LogId, Offset>, rolls: bool) -> Lo
     log.durable_start = saved.start;
     (log.checkpointed, log.file_synced, log.written) = (saved.end, saved.end, saved.end);
     (log.synced, log.told, log.end) = (saved.end, saved.end, saved.end);
-    log.hard_state = saved.hard_state;
+    log.hard_state = Bytes::copy_from_slice(&saved.hard_state);
     log.faulty = saved.faulty;
     if saved.made {
         let owner = mutant!(B25, DirectoryOwner::Unread, DirectoryOwner::Good);
@@ -390,7 +390,8 @@ impl Rebuilt {
                 (id, Replayed::Start(start))
             }
             Frame::HardState { log: id, state } => {
-                self.log(id)?.hard_state = state.clone();
+                // A slice would keep the journal file in memory until the next election.
+                self.log(id)?.hard_state = Bytes::copy_from_slice(&state);
                 (id, Replayed::HardState(state))
             }
             Frame::LogCreate { dir, .. } if self.again && self.logs.contains_key(&dir.log) => {

@@ -18,6 +18,21 @@ fn nobody_is_served_before_the_boot_is_durable() {
 }
 
 #[test]
+fn a_recovered_hard_state_keeps_no_file_in_memory() {
+    let mut rig = Rig::booted(Mem::default());
+    let log = rig.create("orders-0", 1);
+    rig.storage.hard_state(log, Bytes::from_static(b"\0\0one"));
+    for source in ["journal", "checkpoint"] {
+        rig.run();
+        let again = Rig::booted(rig.disk.clone());
+        let state = again.recovered().expect("recovered").logs[0].hard_state.clone();
+        drop(again);
+        assert_eq!(state.try_into_mut().expect("unshared").capacity(), 5, "from the {source}");
+        rig.checkpoint();
+    }
+}
+
+#[test]
 fn hard_state_comes_back_from_journal_and_checkpoint() {
     let mut rig = Rig::booted(Mem::default());
     let log = rig.create("orders-0", 1);
