@@ -417,7 +417,8 @@ impl RemoteCache {
         self.streams.expire(now).into_iter().for_each(|id| self.release(id));
         for (part, entry) in self.runs.entries.iter_mut() {
             let stream = entry.holder.and_then(|holder| self.streams.get((part.log, holder)));
-            if stream.is_some_and(|stream| stream.forfeits(entry.base.max(part.chunk.base), now)) {
+            let Some(stream) = stream.filter(|stream| stream.is_left(now)) else { continue };
+            if entry.is_used || entry.base.max(part.chunk.base) > stream.position {
                 entry.holder = None;
             }
         }
@@ -448,7 +449,12 @@ mod tests {
     use crate::base::ConnId;
 
     #[test]
-    fn an_absent_reader_keeps_its_next_run_longer_than_its_read_ahead() {
+    fn an_absent_reader_keeps_only_the_run_that_it_has_missed() {
+        assert_eq!(cached_after([1, 3, 59, 61], false), [101, 1, 1, 0]);
+        assert_eq!(cached_after([1, 3, 59, 61], true), [101, 0, 0, 0]);
+    }
+
+    fn cached_after(minutes: [u64; 4], is_used: bool) -> [u64; 4] {
         let (mut cache, at) = (RemoteCache::default(), Mono::default());
         let (log, reader) = (LogId(1), Reader::Fetch(ConnId(1)));
         cache.visit((log, reader), Offset(0), at);
@@ -456,11 +462,11 @@ mod tests {
             let part = Part { log, chunk: ChunkName::default(), next: Some(Offset(base.0 + 10)) };
             let state = State::Run(Run { batches: Vec::new(), aborted: Vec::new() }.into());
             let holder = Some(reader);
-            cache.runs.insert(part, Entry { state, base, bytes, at, is_used: false, holder });
+            cache.runs.insert(part, Entry { state, base, bytes, at, is_used, holder });
         }
-        for (minutes, bytes) in [(1, 101), (3, 1), (59, 1), (61, 0)] {
+        minutes.map(|minutes| {
             cache.expire_runs(at.after_ms(minutes * 60_000));
-            assert_eq!(cache.bytes(), bytes, "after {minutes} minutes");
-        }
+            cache.bytes()
+        })
     }
 }

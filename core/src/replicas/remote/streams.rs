@@ -16,10 +16,10 @@ pub(super) const SLOW_MS: u64 = 2000;
 const HORIZON_MS: u64 = 1000;
 /// A stream is abandoned after twice its reader's recent pause, and this, ms.
 const GRACE_MS: u64 = 5000;
-/// An abandoned stream keeps its next run for so long, unless others need the room, ms.
+/// An abandoned stream keeps the run that it has missed for so long, unless room is short, ms.
 const FORGET_MS: u64 = 3_600_000;
-/// It keeps its read-ahead for so long, ms.
-const AHEAD_KEPT_MS: u64 = 120_000;
+/// It keeps its other runs for so long, ms. If it returns, its pause is known from then on.
+const LEFT_MS: u64 = 120_000;
 /// A slow reader gets its next read loaded ahead once it has consumed so many.
 const PROVEN_READS: u64 = 8;
 const STREAMS_MAX: usize = 32_768;
@@ -95,9 +95,9 @@ impl Stream {
         now.ms_since(self.seen) > 2 * self.pause.0 + GRACE_MS
     }
 
-    /// Whether it has been abandoned for too long to hold a run that begins at `base`.
-    pub fn forfeits(&self, base: Offset, now: Mono) -> bool {
-        base > self.position && self.is_abandoned(now) && now.ms_since(self.seen) > AHEAD_KEPT_MS
+    /// Whether its reader has probably left for good.
+    pub fn is_left(&self, now: Mono) -> bool {
+        self.is_abandoned(now) && now.ms_since(self.seen) > LEFT_MS
     }
 
     pub fn is_slow(&self) -> bool {
