@@ -43,6 +43,8 @@ pub(super) struct Meter {
     replicas: BTreeMap<(u32, LogId), ReplicaCosts>,
     /// The most bytes that any replica of a log has appended.
     appended: BTreeMap<LogId, u64>,
+    /// Those of them that were appended while it was not compacted, and no cleaner has met yet.
+    uncompacted: BTreeMap<LogId, u64>,
     /// By node: the bytes that it has sent to consumers, other replicas and the store.
     sent: BTreeMap<u32, u64>,
     /// By the slot of their ID.
@@ -328,6 +330,8 @@ impl World {
             self.meter.totals[Count::Appended] += more;
             if self.is_compacted(node, log) {
                 self.meter.totals[Count::NodeCompactable] += more * self.nodes.len() as u64;
+            } else {
+                *self.meter.uncompacted.entry(log).or_default() += more;
             }
             self.meter.idle.on_append(self.now, log);
         }
@@ -337,6 +341,9 @@ impl World {
     fn count_read(&mut self, node: u32, log: LogId, len: u64) {
         self.meter.totals[Count::DiskRead] += len;
         if self.is_compacted(node, log) {
+            // After a change of `cleanup.policy`, the whole log is new to the cleaner.
+            let earlier = self.meter.uncompacted.remove(&log).unwrap_or(0);
+            self.meter.totals[Count::NodeCompactable] += earlier * self.nodes.len() as u64;
             self.meter.totals[Count::Cleaned] += len;
             return self.meter.idle.on_cleaning(self.now);
         }

@@ -69,7 +69,8 @@ impl World {
         if self.nodes.iter().all(|node| !node.up) {
             return Ok(());
         }
-        let since = self.now.saturating_sub(WINDOW_S * SECOND);
+        // A node that has started at the end of the faults still lists each log's directory.
+        let since = self.now.saturating_sub(WINDOW_S * SECOND).max(self.scenario.span + SECOND);
         let Some(&(at, before)) = self.meter.idle.samples.iter().find(|(at, _)| *at >= since)
         else {
             return Ok(());
