@@ -118,6 +118,8 @@ def main() -> None:
             survivors.record((one.path, one.change), None if search.failure else how or verdict)
             tqdm.write(f"{search.mutant}\t{verdict}\t{how}\t{one.path}:{one.line}\t{one.change}")
     print(", ".join(f"{count} {verdict}" for verdict, count in verdicts.most_common()))
+    if args.coverage and (failed := [run.seed for run in base if run.check]):
+        sys.exit(f"these seeds fail without a mutant: {failed}")
 
 
 if __name__ == "__main__":
