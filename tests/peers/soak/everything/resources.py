@@ -7,7 +7,6 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import cache
-from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple
 
@@ -80,9 +79,9 @@ class Series(NamedTuple):
         if min(len(first), len(last)) < 2:
             return "too few samples"
         before, after = statistics.quantiles(first)[-1], statistics.quantiles(last)[0]
-        # Noise hides a slow rise from the quartiles, but not from medians that rise each time.
+        # Noise hides a slow rise from the quartiles, but not from the medians.
         medians = [statistics.median(part) for part in self.parts[PARTS // 2 - 1 :] if part]
-        if all(earlier < later for earlier, later in pairwise(medians)):
+        if min(medians[-2:]) > max(medians[:2]):
             before, after = medians[0], medians[-1]
         # The soak keeps records for ever, so epochs may grow as fast as in the first half.
         factor = (PARTS - 0.5) / (PARTS // 2 - 0.5) if self.measure == "epochs" else 1
