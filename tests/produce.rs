@@ -192,6 +192,24 @@ fn a_lost_response_stores_a_record_once_unless_idempotence_is_off() {
 }
 
 #[test]
+fn only_a_rejection_is_reported_as_not_stored() {
+    let tester = Tester::start(&[]);
+    let broker = tester.main.to_string();
+    for (topic, when, fault, stored) in [
+        ("a", "after", json!("disconnect"), "x\n"),
+        ("b", "after", json!({ "error": "REQUEST_TIMED_OUT" }), "x\n"),
+        ("c", "before", json!({ "error": "NOT_ENOUGH_REPLICAS" }), ""),
+    ] {
+        let requests = json!({ "api": "Produce", "topic": topic });
+        tester.order(&json!({ "match": requests, "when": when, "do": fault, "times": 0 }));
+        let said = text(&sordini(["produce", topic, "--timeout=1", "-b", &broker], "x\n").stderr);
+        assert_eq!(said.contains("nothing was stored"), stored.is_empty(), "{said}");
+        assert_eq!(said.contains("may be stored"), !stored.is_empty(), "{said}");
+        assert_eq!(text(&sordini(["consume", topic, "-b", &broker], "").stdout), stored);
+    }
+}
+
+#[test]
 fn a_denied_producer_id_is_a_warning_unless_idempotence_was_required() {
     let tester = Tester::start(&[]);
     let broker = tester.main.to_string();

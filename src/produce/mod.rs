@@ -140,7 +140,7 @@ pub fn run(mut args: ProduceArgs) -> Result<()> {
     let mut blanks = BlankLines::default();
     if let Err(error) = send_lines(&args, acks, encoder, &mut producer, &mut blanks) {
         return Err(match producer.failed_record() {
-            Some(record) => error.context(stopped_at(record, &blanks, producer.summary(), acks)),
+            Some(record) => error.context(stopped_at(record, &blanks, &producer, acks)),
             None => error,
         });
     }
@@ -280,21 +280,25 @@ fn stop<T>(
     error: anyhow::Error,
 ) -> Result<T> {
     producer.flush()?;
-    let summary = producer.summary();
-    Err(error.context(stopped_at(summary.records + 1, blanks, summary, acks)))
+    Err(error.context(stopped_at(producer.summary().records + 1, blanks, producer, acks)))
 }
 
 /// Says at which line the command ended, and what became of the lines before it.
-fn stopped_at(record: u64, blanks: &BlankLines, summary: &Summary, acks: Acks) -> String {
-    let line = blanks.line_of(record);
+fn stopped_at(record: u64, blanks: &BlankLines, producer: &Producer, acks: Acks) -> String {
+    let (line, summary) = (blanks.line_of(record), producer.summary());
     let done = if acks == Acks::None { "sent" } else { "stored" };
     let lines = count(summary.records, "line");
-    match summary.records {
+    let known = match summary.records {
+        0 if producer.is_in_doubt() => format!("stopped at line {line}, nothing was acknowledged"),
         0 => format!("stopped at line {line}, nothing was {done}"),
         records if records == record - 1 => {
             format!("stopped at line {line}, all earlier lines were {done} ({lines})")
         }
         _ => format!("stopped at line {line}; {done}: {lines}"),
+    };
+    match producer.is_in_doubt() {
+        true => format!("{known}; unacknowledged lines may be stored, so check before resending"),
+        false => known,
     }
 }
 

@@ -375,7 +375,7 @@ fn is_about_content(code: ErrorCode) -> bool {
 }
 
 /// Whether a broker can return this error for a batch that it has appended.
-fn may_follow_append(code: ErrorCode) -> bool {
+pub(super) fn may_follow_append(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::UNKNOWN_SERVER_ERROR

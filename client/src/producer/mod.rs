@@ -163,6 +163,12 @@ impl<C: BorrowMut<Cluster>> Producer<C> {
         self.sender.failed
     }
 
+    /// After a failed delivery, whether records besides those of the [summary](Producer::summary)
+    /// may have been stored, as after a timeout. Sending them again can duplicate them.
+    pub fn is_in_doubt(&self) -> bool {
+        self.sender.is_in_doubt()
+    }
+
     /// Buffers a record. An error may concern an earlier record; see [`Producer::failed_record`].
     pub fn send(&mut self, record: Record<'_>) -> Result<()> {
         self.check_usable()?;

@@ -8,6 +8,7 @@
 //! earlier record of the partition is stored.
 
 use super::batch::{OpenBatch, PendingBatch};
+use super::delivery::may_follow_append;
 use super::limits::TopicLimits;
 use super::transaction::PRODUCE_V1;
 use super::{ProducerConfig, produce_request};
@@ -112,6 +113,8 @@ pub struct Sender<C> {
     pub summary: Summary,
     /// The ordinal of the first record of the batch that failed.
     pub failed: Option<u64>,
+    /// For each unacknowledged batch, by its first ordinal, the attempts that may have stored it.
+    open_attempts: BTreeMap<u64, u32>,
     /// Offline partitions that are not waited for.
     pub rejected: BTreeSet<i32>,
     /// Whether a mirror's copy is waited for until its cut-over.
@@ -147,10 +150,16 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
             accepted_bytes: 0,
             summary: Summary::default(),
             failed: None,
+            open_attempts: BTreeMap::new(),
             rejected: BTreeSet::new(),
             awaits_cutover: true,
             looked_up: Instant::now(),
         })
+    }
+
+    /// Whether a batch that was not acknowledged may have been stored.
+    pub fn is_in_doubt(&self) -> bool {
+        self.open_attempts.values().any(|attempts| *attempts > 0)
     }
 
     /// The topic's limits.
@@ -280,6 +289,7 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
             _ => i16::MAX,
         };
         let version = link.version::<ProduceRequest>(newest)?;
+        *self.open_attempts.entry(pending.ordinals[0]).or_default() += 1;
         let handle = link.send(&request, version)?;
         match self.config.acks {
             Acks::None => self.stored(pending, -1),
@@ -317,6 +327,9 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
         let Some(result) = results.find(|r| r.index == pending.partition) else {
             bail!("the Produce response omits partition {}", pending.partition);
         };
+        if !may_follow_append(ErrorCode(result.error_code)) {
+            self.open_attempts.entry(pending.ordinals[0]).and_modify(|attempts| *attempts -= 1);
+        }
         // A duplicate was stored by an earlier attempt whose response was lost.
         if result.error_code != ErrorCode::DUPLICATE_SEQUENCE_NUMBER.0 {
             let why = why(&result).or_else(|| self.explain_journal_limit(&result, pending));
@@ -470,6 +483,7 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
     }
 
     fn stored(&mut self, pending: &PendingBatch, base_offset: i64) {
+        self.open_attempts.remove(&pending.ordinals[0]);
         let records = pending.ordinals.len();
         self.summary.records += records as u64;
         self.summary.bytes += pending.batch.len() as u64;
