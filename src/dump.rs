@@ -78,6 +78,7 @@ impl Kind {
             "metadata" => Kind::Text,
             _ if bytes.starts_with(&checkpoint::MAGIC) => Kind::Checkpoint,
             _ if bytes.starts_with(JOURNAL_MAGIC) => Kind::Journal,
+            _ if checkpoint::NAMES.contains(&&*name) => Kind::Checkpoint,
             _ => bail!(
                 "{} is not a file of a data directory; expected journal/*.journal, \
                  checkpoint/current, checkpoint/previous, TOPIC-N/*.log, *.index, *.timeindex, \
@@ -126,6 +127,7 @@ mod tests {
         assert_eq!(kind("d/t-0/00000000000000000012.timeindex", b""), Some(Kind::TimeIndex(12)));
         assert_eq!(kind("d/t-0/00000000000000000012.txnindex", b""), Some(Kind::TxnIndex));
         assert_eq!(kind("checkpoint/current", b"SORDCKPT..."), Some(Kind::Checkpoint));
+        assert_eq!(kind("checkpoint/previous", b""), Some(Kind::Checkpoint));
         assert_eq!(kind("a copy", b"SORDJRNL..."), Some(Kind::Journal));
         assert_eq!(kind("passwd", b"root"), None);
         assert_eq!(kind("x.index", b""), None);

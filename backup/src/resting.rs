@@ -151,11 +151,16 @@ pub fn read_checkpoint(disk: &dyn Disk, dir: &Path) -> Result<Option<(&'static s
             read => Some(read.map(Bytes::from).map_err(|e| format!("{}: {e}", path.display()))),
         }
     });
-    let (chosen, wrong) = checkpoint::choose(files).map_err(|why| anyhow!("{why}"))?;
-    if !wrong.is_empty() {
-        bail!("{}: run `sordini check` on it", wrong.join("; "));
+    let dir = dir.display();
+    let (chosen, wrong) = checkpoint::choose(files).map_err(|why| anyhow!("{dir}: {why}"))?;
+    let chosen = chosen.map(|(place, checkpoint)| (checkpoint::NAMES[place], checkpoint));
+    if let (Some(why), Some((name, _))) = (wrong.first(), &chosen) {
+        bail!(
+            "{dir}: {why}: run `sordini check` on it. If the file is corrupt, move it away and put \
+             a copy of checkpoint/{name} in its place; a backup may then lack its newest records"
+        );
     }
-    Ok(chosen.map(|(place, checkpoint)| (checkpoint::NAMES[place], checkpoint)))
+    Ok(chosen)
 }
 
 /// The files of the journal, by number.
