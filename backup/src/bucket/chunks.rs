@@ -9,6 +9,7 @@ use bytes::{Buf, Bytes};
 use sordini_core::chunk::{Block, Footer, Unlisted};
 use sordini_core::metadata::remote::{Chunk, ChunkName};
 use sordini_wire::batch::Batch;
+use std::cell::Cell;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// The size of the reads that search for the end of an object.
@@ -90,7 +91,9 @@ pub fn last_unlisted_batch(host: &dyn Host, key: &str) -> Result<Option<Batch>> 
 pub fn read_unlisted(host: &dyn Host, key: &str, name: ChunkName) -> Result<Option<Unlisted>> {
     let found = reread(host, &REREAD_MS, &|| unlisted_footer(host, key))?;
     let Some((chunk, _)) = found else { return Ok(None) };
-    let agrees = |found: &Unlisted| found.chunk.footer_crc == chunk.footer_crc;
+    // Only two equal reads verify a footer, and the first one may be the wrong one.
+    let last_crc = Cell::new(chunk.footer_crc);
+    let agrees = |one: &Unlisted| last_crc.replace(one.chunk.footer_crc) == one.chunk.footer_crc;
     get(host, key, 0..size(&chunk), &|bytes| Unlisted::open(name, &bytes).filter(agrees))
 }
 
@@ -115,7 +118,10 @@ fn measure(host: &dyn Host, key: &str) -> Result<Option<u64>> {
     let (mut low, mut high) = (0_u64, OBJECT_BYTES_MAX);
     while low < high {
         let at = (32 * low).min(low.midpoint(high));
-        match slice(host, key, at, PROBE_BYTES)?.map(|bytes| bytes.len() as u64) {
+        // Once the object has been seen, one false 404 does not void all earlier probes.
+        let pauses_ms: &[u64] = if low == 0 { &[] } else { &REREAD_MS };
+        let probe = reread(host, pauses_ms, &|| slice(host, key, at, PROBE_BYTES))?;
+        match probe.map(|bytes| bytes.len() as u64) {
             None => return Ok(None),
             Some(0) => high = at,
             Some(PROBE_BYTES..) => low = at + PROBE_BYTES,
@@ -141,3 +147,6 @@ fn verify(chunk: &Chunk, bytes: &Bytes) -> Option<Vec<Batch>> {
     }
     Some(batches)
 }
+
+#[cfg(test)]
+mod tests;

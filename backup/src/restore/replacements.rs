@@ -2,9 +2,9 @@
 //! The objects that they have replaced may be deleted by now, and only a listing has them.
 
 use super::salvage::Layout;
-use crate::bucket::chunks;
 use crate::bucket::point::Index;
 use crate::bucket::survey::{Object, Survey};
+use crate::bucket::{chunks, is_reachable};
 use crate::host::{Host, Total};
 use crate::workers;
 use anyhow::Result;
@@ -37,8 +37,16 @@ pub fn find<'a>(
     let total = Total::Pieces(jobs.len() as u64, "replacements of lost objects read");
     let entries = workers::run(host, jobs, total, |host, (object, manifest), course| {
         course.done.fetch_add(1, Relaxed);
-        // It may be archived. Its records are then reported as lost.
-        let found = chunks::read_unlisted(host, &object.key(), object.name).unwrap_or(None);
+        let found = match chunks::read_unlisted(host, &object.key(), object.name) {
+            // It may be archived. An outage of the whole store proves nothing about it.
+            Err(error) if is_reachable(host) => {
+                host.warn(&format!(
+                    "sordini: warning: a possible replacement is skipped: {error:#}"
+                ));
+                None
+            }
+            found => found?,
+        };
         Ok(found.and_then(|found| Some((object.place, entry(manifest, owner, &found)?))))
     })?;
     let mut donors: Vec<Index> = Vec::new();
