@@ -224,6 +224,12 @@ impl Load for Topics {
                     all = Outcome::Refused(40);
                     continue;
                 }
+                // A node without tiered storage rejects every config change of a tiered topic.
+                (Act::Protect(_), Some((40, _))) if ctx.ledger.causes.was_any_keyless(asked.at) => {
+                    ctx.ledger.admin.discard(*number);
+                    all = Outcome::Refused(40);
+                    continue;
+                }
                 (Act::Protect(_), Some((3, _))) => Told::Missing,
                 (Act::Delete | Act::Trim, Some((44, _))) if self.protects => Told::Protected,
                 // This node does not lead it.

@@ -110,7 +110,12 @@ pub(super) async fn compare(client: &mut Client<'_>, ending: Ending) -> Result<(
                     format!("{place:?} cannot be read in the {} cluster: {code:?}", side.host()),
                 )
             };
-            logs.push(read(client, side, place).await.map_err(unread)?);
+            let log = read(client, side, place).await;
+            if matches!(log, Err(ErrorCode::NETWORK_EXCEPTION)) {
+                // A narrow window may not carry a whole log within the timeout.
+                client.fetch_bytes = 16 << 10;
+            }
+            logs.push(log.map_err(unread)?);
         }
         let pair = client.pair();
         let about =

@@ -46,12 +46,14 @@ pub(super) struct Client<'p> {
     shared: &'p Shared,
     id: u32,
     nodes: BTreeMap<(Side, Server), u32>,
+    /// How much a Fetch asks for.
+    pub fetch_bytes: i32,
 }
 
 impl<'p> Client<'p> {
     pub fn new(shared: &'p Shared, pair: &mut Pair) -> Client<'p> {
         pair.clients += 1;
-        Client { shared, id: pair.clients, nodes: BTreeMap::new() }
+        Client { shared, id: pair.clients, nodes: BTreeMap::new(), fetch_bytes: 1 << 20 }
     }
 
     /// A client waits for one thing at a time, so concurrent work needs another.
@@ -229,7 +231,7 @@ impl<'p> Client<'p> {
         offset: i64,
         is_committed: bool,
     ) -> Result<Fetched, ErrorCode> {
-        let mut request = wire::fetch(place.0, place.1, offset, 1 << 20, 0);
+        let mut request = wire::fetch(place.0, place.1, offset, self.fetch_bytes, 0);
         (request.isolation_level, request.min_bytes) = (is_committed.into(), 0);
         request.topics[0].partitions[0].current_leader_epoch = current_leader_epoch;
         let read = |response: FetchResponse| {

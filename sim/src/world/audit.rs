@@ -280,10 +280,14 @@ impl World {
                 }
             }
             let answer = wire::fetched_by(&mut asked?, 12, part, names)?;
-            if answer == Err(1) && self.may_expire(part) {
-                // Time goes on while an auditor reads.
-                at = at.max(self.log_start(conn, topic, part)?);
-                continue;
+            if answer == Err(1) {
+                // Retention goes on, and a DeleteRecords that timed out may still take effect.
+                // The checks of the view judge its start.
+                let start = self.log_start(conn, topic, part)?;
+                if start > at || self.may_expire(part) {
+                    at = at.max(start);
+                    continue;
+                }
             }
             if answer == Err(6) {
                 if self.scenario.cluster {

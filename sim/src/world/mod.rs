@@ -453,6 +453,7 @@ impl World {
     }
 
     /// Steps until `done` says so; an error of `check` if that takes longer than `limit`.
+    /// A wait for `liveness` starts over if the operator is asked to enlarge a full disk.
     pub fn run_until(
         &mut self,
         limit: Nanos,
@@ -460,13 +461,17 @@ impl World {
         what: &str,
         mut done: impl FnMut(&World) -> bool,
     ) -> Result<(), Failure> {
-        let end = self.now.saturating_add(limit);
+        let mut end = self.now.saturating_add(limit);
         while !done(self) {
             let next = self.next().map(|(at, _)| at);
             if next.is_none_or(|at| at > end) {
                 let (from, to) = ((end - limit) / 1_000_000, end / 1_000_000);
                 let stuck = self.stuck();
                 let what = format!("{what} did not happen between {from} ms and {to} ms: {stuck}");
+                if check == "liveness" && self.add_requested_space()? {
+                    end = self.now.saturating_add(limit);
+                    continue;
+                }
                 return Err(Failure::new(check, what));
             }
             self.step()?;

@@ -96,9 +96,11 @@ impl Replay<'_> {
         let narrowed_at = self.world.now;
         self.write_history()?;
         let (before, chunks) = (self.core().remote_bytes_requested(), self.chunks());
-        // For one timeout, a node may still rely on what it has measured on the wide link.
+        // One round may time out if the link has less to spare than the node has measured: it has
+        // just narrowed, or uploads are being read back.
         let timeout = self.world.ledger.latest(self.world.scenario.limits.store_timeout_ms);
-        let is_surprised = self.plan.link.is_some() && self.world.now < narrowed_at + timeout;
+        let is_surprised = self.plan.link.is_some() && self.world.now < narrowed_at + timeout
+            || self.world.store.link.backlog(self.node) > timeout / 4;
         let mut consumers: Vec<_> = (0..self.plan.consumers).map(|n| self.consumer(n)).collect();
         if let Some(pause) = self.plan.pause {
             self.fetch_slowly(&mut consumers, pause)?;

@@ -173,7 +173,10 @@ impl<'a> Machine<'a> {
         }
         world.now = world.now.max(end);
         // If writers are faster than the copy, each pass then takes longer than the one before.
-        if end > self.begun.get().0 + LOADED_MAX && self.may_lack_hold(world) {
+        let took = end.saturating_sub(self.begun.get().0);
+        if took > LOADED_MAX && self.may_lack_hold(world)
+            || took > PATIENCE / 2 && may_outrun_checkpoints(world)
+        {
             world.clients.iter_mut().for_each(|client| client.making = false);
         }
         if end > self.deadline.get() {
@@ -371,6 +374,12 @@ impl Host for Machine<'_> {
     fn show_size(&self, bytes: u64) -> String {
         format!("{bytes} B")
     }
+}
+
+/// Whether `backup --data` may find every checkpoint outdated. On an ordinary disk, a checkpoint is
+/// quicker than any workload.
+pub fn may_outrun_checkpoints(world: &World) -> bool {
+    world.scenario.tool == Some(Tool::BackupData) && world.scenario.pace.disk >= 5 * MS
 }
 
 /// The simulated file system has no size and no format numbers.

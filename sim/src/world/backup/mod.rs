@@ -313,8 +313,7 @@ impl Trial<'_> {
                         Some(Remedy::SlowCompaction) => {
                             self.tool == Tool::Backup && self.machine.may_lack_hold(world)
                         }
-                        // On an ordinary disk, a checkpoint is quicker than any workload.
-                        Some(Remedy::KeepSegments) => world.scenario.pace.disk >= 5 * MS,
+                        Some(Remedy::KeepSegments) => host::may_outrun_checkpoints(world),
                         _ => false,
                     };
                     may_be && audit::removed(world) != removed

@@ -113,18 +113,33 @@ impl World {
         };
         let waits = |one: &Placed| !has_majority(one, stores) || self.has_broken_target(one.log);
         let waiting = all.iter().filter(|one| waits(one)).count() as u64;
+        // A move to a node that is down needs another node, besides those that it adds anyway.
+        let lacks_node = |one: &Placed| {
+            let target = self.move_target(one.log);
+            let mut others = layout.targets(one, layout.settings.disk_limit(Goal::Replication));
+            one.is_moving
+                && target.iter().any(|id| !layout.runs(*id))
+                && others.all(|to| target.contains(&to.id))
+        };
+        let unplaced = all.iter().filter(|one| lacks_node(one)).count() as u64;
         let is_damaged = self.has_harmed_a_disk() || self.scenario.image.is_some();
         count(said, &[Obstacle::Corrupt]) * u64::from(is_damaged)
             + count(said, &[Obstacle::Stalled]).min(stuck)
             + count(said, &[Obstacle::NoQuorum]).min(waiting)
+            + count(said, &[Obstacle::NoNode, Obstacle::NoSpace]).min(unplaced)
+    }
+
+    /// The replicas that a partition is being moved to.
+    fn move_target(&self, log: LogId) -> Vec<u32> {
+        let Some(metadata) = self.informed_metadata() else { return Vec::new() };
+        let own = metadata.topics().flat_map(|topic| &topic.partitions).filter(|p| p.log == log);
+        own.flat_map(|partition| partition.target.iter()).map(|id| id.0 as u32).collect()
     }
 
     /// Whether a partition is being moved to a node that cannot take records.
     fn has_broken_target(&self, log: LogId) -> bool {
-        let Some(metadata) = self.informed_metadata() else { return false };
-        let own = metadata.topics().flat_map(|topic| &topic.partitions).filter(|p| p.log == log);
-        own.flat_map(|partition| partition.target.iter()).any(|id| {
-            let node = &self.nodes[id.0 as usize];
+        self.move_target(log).into_iter().any(|id| {
+            let node = &self.nodes[id as usize];
             !(node.listening && self.can_work(node)) || node.shard.node().room() == Room::ReadOnly
         })
     }

@@ -47,6 +47,13 @@ impl Link {
         let own = self.rates.values().filter(|(whose, _)| whose.is_none_or(|id| id == node));
         own.map(|(_, rate)| *rate).min()
     }
+
+    /// How long a node's narrow link needs for the downloads that are under way.
+    pub(crate) fn backlog(&self, node: u32) -> Nanos {
+        let own = self.transfers.iter().filter(|one| one.flight.lane() == (node, false));
+        let left: u64 = own.map(|one| one.bytes * SECOND - one.done).sum();
+        self.rate(node).map_or(0, |rate| left / rate)
+    }
 }
 
 impl Flight {
