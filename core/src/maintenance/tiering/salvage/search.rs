@@ -14,6 +14,8 @@ const CANDIDATES_MAX: usize = 256;
 const OBJECT_BYTES_MAX: usize = 65 << 20;
 /// The size of an object is unknown, so its reads grow from the first to the second.
 const SLICE_BYTES: (usize, usize) = (16 << 10, 4 << 20);
+/// A skip gives up what a search has not found, so no single response decides that.
+const ATTEMPTS_MAX: u32 = 4;
 
 /// One search, with one request at a time.
 #[derive(Clone, Debug)]
@@ -29,6 +31,8 @@ pub(super) struct Search {
     /// In the order of their keys. The last is being read.
     candidates: Vec<ChunkName>,
     step: Step,
+    /// The failed attempts at this page or candidate.
+    failures: u32,
 }
 
 #[derive(Clone, Debug)]
@@ -37,6 +41,8 @@ enum Step {
     Read(BytesMut),
     /// No checksum covers an unlisted footer, so two reads must agree.
     Confirm(Box<Unlisted>),
+    /// A read has failed. A listing tells an unreadable object from an outage.
+    Probe,
     Done,
 }
 
@@ -53,18 +59,30 @@ impl Search {
             bytes > OBJECT_BYTES_MAX as u64
         });
         let step = Step::List(out_of_reach.map(|chunk| chunk.name.key(place)));
-        let (chunks, tails, candidates) = Default::default();
-        Search { place, lost, chunks, tails, is_at_tails: false, wants_tails, candidates, step }
+        let (chunks, tails, candidates, failures) = Default::default();
+        Search {
+            place,
+            lost,
+            chunks,
+            tails,
+            is_at_tails: false,
+            wants_tails,
+            candidates,
+            step,
+            failures,
+        }
     }
 
     /// The next request; `None` once the search is complete.
     pub fn request(&self) -> Option<StoreRequest> {
         let root = if self.is_at_tails { CUT_PREFIX } else { "" };
+        let list = |after| {
+            let prefix = format!("{root}{}", partition_prefix(self.place));
+            Some(StoreRequest::List { prefix, after })
+        };
         let (at, len) = match &self.step {
-            Step::List(after) => {
-                let prefix = format!("{root}{}", partition_prefix(self.place));
-                return Some(StoreRequest::List { prefix, after: after.clone() });
-            }
+            Step::List(after) => return list(after.clone()),
+            Step::Probe => return list(None),
             Step::Read(read) => (read.len() as u64, slice_bytes(read) as u64),
             Step::Confirm(found) => (found.chunk.bytes, found.chunk.footer_bytes.into()),
             Step::Done => return None,
@@ -73,24 +91,33 @@ impl Search {
         Some(StoreRequest::Get { key, at, len })
     }
 
-    /// An object that cannot be read is passed over; the next search tries it again.
+    /// An object that stays unreadable is passed over; the next search tries it again.
     pub fn on_store(
         &mut self,
         manifest: &Manifest,
         result: StoreResult,
     ) -> Result<(), Inconclusive> {
         self.step = match (std::mem::replace(&mut self.step, Step::Done), result) {
-            (Step::List(_), Ok(StoreOk::Keys { keys, has_more })) => {
-                self.on_page(manifest, keys, has_more)
+            (Step::List(after), Ok(StoreOk::Keys { keys, has_more })) => {
+                if keys.is_empty() && self.count_failure() {
+                    Step::List(after)
+                } else {
+                    self.failures = 0;
+                    self.on_page(manifest, keys, has_more)
+                }
             }
-            (Step::List(_), _) => return Err(Inconclusive),
+            (Step::Probe, Ok(_)) => self.retry(),
+            (Step::List(_) | Step::Probe, _) => return Err(Inconclusive),
             (Step::Read(read), Ok(StoreOk::Bytes(bytes))) => self.on_slice(read, &bytes),
-            (Step::Confirm(found), Ok(StoreOk::Bytes(bytes))) => {
+            (Step::Confirm(found), Ok(StoreOk::Bytes(bytes)))
+                if Footer::verify(&found.chunk, &bytes).is_some() =>
+            {
                 let all = if self.is_at_tails { &mut self.tails } else { &mut self.chunks };
-                all.extend(Footer::verify(&found.chunk, &bytes).map(|_| *found));
+                all.push(*found);
                 self.next_candidate()
             }
-            _ => self.next_candidate(),
+            (_, Ok(_)) => self.retry(),
+            (_, Err(_)) => Step::Probe,
         };
         Ok(())
     }
@@ -120,11 +147,23 @@ impl Search {
         let name = *self.candidates.last().expect("it is being read");
         match Unlisted::open(name, &read.freeze()) {
             Some(found) if found.chunk.next > self.lost.name.base => Step::Confirm(found.into()),
-            _ => self.next_candidate(),
+            Some(_) => self.next_candidate(),
+            None => self.retry(),
         }
     }
 
+    /// Returns whether an attempt is left.
+    fn count_failure(&mut self) -> bool {
+        self.failures += 1;
+        self.failures < ATTEMPTS_MAX
+    }
+
+    fn retry(&mut self) -> Step {
+        if self.count_failure() { self.read() } else { self.next_candidate() }
+    }
+
     fn next_candidate(&mut self) -> Step {
+        self.failures = 0;
         self.candidates.pop();
         self.read()
     }
@@ -146,4 +185,67 @@ impl Search {
 
 fn slice_bytes(read: &[u8]) -> usize {
     read.len().clamp(SLICE_BYTES.0, SLICE_BYTES.1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::chunk::ChunkBuilder;
+    use crate::metadata::TopicId;
+    use crate::seam::store::{StoreError, StoreErrorKind};
+    use bytes::Bytes;
+    use sordini_log::Offset;
+    use sordini_wire::batch::BatchBuilder;
+    use sordini_wire::codec::Codec;
+
+    /// Searches a store with one part of a lost chunk, which takes three requests. `fault` gets
+    /// each response with its number. Returns how many parts were found, unless that is unknown.
+    fn parts_found(fault: &dyn Fn(u32, StoreOk) -> StoreResult) -> Option<usize> {
+        let (mut builder, mut batch) = (ChunkBuilder::new(1000), BatchBuilder::new(Codec::None));
+        batch.push(100, None, Some(b"value"), &[]);
+        builder.push(batch.build_batch());
+        let (part, body) = builder.finish(ChunkName::default(), 0, Vec::new());
+        let (place, manifest) = ((TopicId([1; 16]), 0), Manifest::default());
+        let mut search = Search::new(place, &manifest, Chunk { next: Offset(2), ..part }, false);
+        for number in 0..20 {
+            let response = match search.request() {
+                None => return Some(search.chunks.len()),
+                Some(StoreRequest::Get { at, .. }) => {
+                    StoreOk::Bytes(Bytes::from(body.concat()).slice(at as usize..))
+                }
+                Some(_) => StoreOk::Keys { keys: vec![part.name.key(place)], has_more: false },
+            };
+            search.on_store(&manifest, fault(number, response)).ok()?;
+        }
+        panic!("the search does not end");
+    }
+
+    fn refused(_: StoreOk) -> StoreResult {
+        Err(StoreError { kind: StoreErrorKind::Refused, detail: String::new() })
+    }
+
+    fn short(response: StoreOk) -> StoreResult {
+        Ok(match response {
+            StoreOk::Bytes(bytes) => StoreOk::Bytes(bytes.slice(..bytes.len() - 1)),
+            _ => StoreOk::Keys { keys: Vec::new(), has_more: false },
+        })
+    }
+
+    #[test]
+    fn neither_one_wrong_response_nor_an_outage_loses_a_part() {
+        for at in 0..3 {
+            assert_eq!(parts_found(&|n, ok| if n == at { short(ok) } else { Ok(ok) }), Some(1));
+            let found = parts_found(&|n, ok| if n == at { refused(ok) } else { Ok(ok) });
+            assert_eq!(found, (at > 0).then_some(1));
+            assert_eq!(parts_found(&|n, ok| if n >= at { refused(ok) } else { Ok(ok) }), None);
+        }
+    }
+
+    #[test]
+    fn a_part_that_stays_unreadable_is_passed_over() {
+        for fault in [refused, short] {
+            let reads = |_, ok| if matches!(ok, StoreOk::Bytes(_)) { fault(ok) } else { Ok(ok) };
+            assert_eq!(parts_found(&reads), Some(0));
+        }
+    }
 }
