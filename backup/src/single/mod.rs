@@ -255,7 +255,9 @@ fn current(host: &dyn Host, data: &Path) -> Result<Option<Checkpoint>> {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             read => {
                 let bytes = read.with_context(|| format!("cannot read {}", path.display()))?;
-                return Ok(Some(Checkpoint::decode(bytes.into())?));
+                return Checkpoint::decode(bytes.into()).map(Some).with_context(|| {
+                    format!("cannot use {}; back up with --broker instead", path.display())
+                });
             }
         }
     }
