@@ -37,16 +37,7 @@ pub fn find<'a>(
     let total = Total::Pieces(jobs.len() as u64, "replacements of lost objects read");
     let entries = workers::run(host, jobs, total, |host, (object, manifest), course| {
         course.done.fetch_add(1, Relaxed);
-        let found = match chunks::read_unlisted(host, &object.key(), object.name) {
-            // It may be archived. An outage of the whole store proves nothing about it.
-            Err(error) if is_reachable(host) => {
-                host.warn(&format!(
-                    "sordini: warning: a possible replacement is skipped: {error:#}"
-                ));
-                None
-            }
-            found => found?,
-        };
+        let found = read(host, object)?;
         Ok(found.and_then(|found| Some((object.place, entry(manifest, owner, &found)?))))
     })?;
     let mut donors: Vec<Index> = Vec::new();
@@ -57,6 +48,20 @@ pub fn find<'a>(
         }
     }
     Ok(donors)
+}
+
+/// An object that the store keeps refusing may be archived, and is skipped. An outage of the whole
+/// store proves nothing about it.
+fn read(host: &dyn Host, object: Object) -> Result<Option<Unlisted>> {
+    let attempt = || chunks::read_unlisted(host, &object.key(), object.name);
+    match attempt() {
+        // An outage may have just ended.
+        Err(_) if is_reachable(host) => Ok(attempt().unwrap_or_else(|error| {
+            host.warn(&format!("sordini: warning: a possible replacement is skipped: {error:#}"));
+            None
+        })),
+        found => found,
+    }
 }
 
 fn candidates(survey: &Survey, place: PartitionId, layout: &Layout) -> BTreeSet<Object> {
