@@ -289,8 +289,8 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
             _ => i16::MAX,
         };
         let version = link.version::<ProduceRequest>(newest)?;
-        *self.open_attempts.entry(pending.ordinals[0]).or_default() += 1;
         let handle = link.send(&request, version)?;
+        *self.open_attempts.entry(pending.ordinals[0]).or_default() += 1;
         match self.config.acks {
             Acks::None => self.stored(pending, -1),
             _ => self.in_flight.push_back((leader, handle, pending.clone())),
@@ -400,10 +400,11 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
                 }
                 Err(error) if is_transient(&error) && Instant::now() < deadline => is_broken = true,
                 Err(error) if is_record_error(&error) && pending.ordinals.len() > 1 => {
-                    return pending
-                        .halves()?
-                        .iter()
-                        .try_for_each(|half| self.send_with_retries(half, false));
+                    let halves = pending.halves()?;
+                    // An earlier attempt may have stored both.
+                    let open = self.open_attempts.get(&pending.ordinals[0]).copied().unwrap_or(0);
+                    self.open_attempts.extend(halves.iter().map(|half| (half.ordinals[0], open)));
+                    return halves.iter().try_for_each(|half| self.send_with_retries(half, false));
                 }
                 Err(error) => return Err(self.fail(pending, error)),
             }
