@@ -226,6 +226,7 @@ impl Load for Topics {
                 }
                 // A node without tiered storage rejects every config change of a tiered topic.
                 (Act::Protect(_), Some((40, _))) if ctx.ledger.causes.was_any_keyless(asked.at) => {
+                    ctx.ledger.tolerates("a config change without tiered storage", true);
                     ctx.ledger.admin.discard(*number);
                     all = Outcome::Refused(40);
                     continue;

@@ -469,6 +469,7 @@ impl World {
                 let stuck = self.stuck();
                 let what = format!("{what} did not happen between {from} ms and {to} ms: {stuck}");
                 if check == "liveness" && self.add_requested_space()? {
+                    self.ledger.tolerates("a wait until a full disk is enlarged", true);
                     end = self.now.saturating_add(limit);
                     continue;
                 }
