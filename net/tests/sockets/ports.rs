@@ -60,6 +60,8 @@ fn neither_clients_nor_strangers_keep_a_node_out(mode: Mode) {
     echo(&mut broker.connect_as_peer(), b"another node");
     assert_eq!(strangers[0].read(&mut [0]).unwrap(), 0, "the oldest stranger is closed");
     echo(&mut known, b"still there");
+    // An echo says nothing about the other network threads.
+    broker.wait("all strangers", |seen| seen.opened >= 20 + 102);
     let seen = broker.seen.lock().unwrap();
     assert_eq!(seen.opened, 20 + 102);
     assert!(seen.inside_max <= 60, "{} were open at once", seen.inside_max);
