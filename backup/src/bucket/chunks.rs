@@ -1,6 +1,6 @@
 //! Reads the batches of chunks in the store, a chunk at a time.
 
-use super::{REREAD_MS, download, get, reread, slice};
+use super::{REREAD_MS, download, get, is_reachable, reread, slice};
 use crate::host::{Course, Host};
 use crate::import::batches::{Damage, Origin, Take};
 use crate::import::kafka::KafkaLog;
@@ -146,6 +146,28 @@ fn verify(chunk: &Chunk, bytes: &Bytes) -> Option<Vec<Batch>> {
         batches.extend(block.verify(bytes.slice(at..at + block.len as usize))?);
     }
     Some(batches)
+}
+
+/// An object that the store keeps refusing may be archived, and is skipped. An outage of the whole
+/// store proves nothing about it.
+pub(crate) fn read_replacement(
+    host: &dyn Host,
+    key: &str,
+    name: ChunkName,
+) -> Result<Option<Unlisted>> {
+    let attempt = || read_unlisted(host, key, name);
+    // An outage may end just after the first attempt, or begin during the second.
+    let second = match attempt() {
+        Err(_) if is_reachable(host) => attempt(),
+        found => return found,
+    };
+    match second {
+        Err(error) if is_reachable(host) => {
+            host.warn(&format!("sordini: warning: a possible replacement is skipped: {error:#}"));
+            Ok(None)
+        }
+        found => found,
+    }
 }
 
 #[cfg(test)]

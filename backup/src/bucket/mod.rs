@@ -139,7 +139,7 @@ fn page(host: &dyn Host, prefix: &str, after: Option<&str>) -> Result<(Vec<Strin
 }
 
 /// Whether the store responds to a listing.
-pub(crate) fn is_reachable(host: &dyn Host) -> bool {
+fn is_reachable(host: &dyn Host) -> bool {
     page(host, POINT_PREFIX, None).is_ok()
 }
 

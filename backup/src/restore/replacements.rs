@@ -2,9 +2,9 @@
 //! The objects that they have replaced may be deleted by now, and only a listing has them.
 
 use super::salvage::Layout;
+use crate::bucket::chunks;
 use crate::bucket::point::Index;
 use crate::bucket::survey::{Object, Survey};
-use crate::bucket::{chunks, is_reachable};
 use crate::host::{Host, Total};
 use crate::workers;
 use anyhow::Result;
@@ -37,7 +37,7 @@ pub fn find<'a>(
     let total = Total::Pieces(jobs.len() as u64, "replacements of lost objects read");
     let entries = workers::run(host, jobs, total, |host, (object, manifest), course| {
         course.done.fetch_add(1, Relaxed);
-        let found = read(host, object)?;
+        let found = chunks::read_replacement(host, &object.key(), object.name)?;
         Ok(found.and_then(|found| Some((object.place, entry(manifest, owner, &found)?))))
     })?;
     let mut donors: Vec<Index> = Vec::new();
@@ -48,20 +48,6 @@ pub fn find<'a>(
         }
     }
     Ok(donors)
-}
-
-/// An object that the store keeps refusing may be archived, and is skipped. An outage of the whole
-/// store proves nothing about it.
-fn read(host: &dyn Host, object: Object) -> Result<Option<Unlisted>> {
-    let attempt = || chunks::read_unlisted(host, &object.key(), object.name);
-    match attempt() {
-        // An outage may have just ended.
-        Err(_) if is_reachable(host) => Ok(attempt().unwrap_or_else(|error| {
-            host.warn(&format!("sordini: warning: a possible replacement is skipped: {error:#}"));
-            None
-        })),
-        found => found,
-    }
 }
 
 fn candidates(survey: &Survey, place: PartitionId, layout: &Layout) -> BTreeSet<Object> {

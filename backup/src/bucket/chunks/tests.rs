@@ -19,14 +19,22 @@ struct OneObject<'a> {
     object: Vec<u8>,
     requests: Cell<usize>,
     fault: Fault<'a>,
+    /// Whether the request with a number is refused.
+    refuses: &'a dyn Fn(usize, &StoreRequest) -> bool,
+    warnings: Cell<usize>,
 }
 
 #[rustfmt::skip]
 impl Host for OneObject<'_> {
     fn store(&self, request: StoreRequest) -> StoreResult {
-        let StoreRequest::Get { at, len, .. } = request else { unreachable!() };
-        let [from, to] = [at, at + len].map(|at| self.object.len().min(at as usize));
         let number = self.requests.replace(self.requests.get() + 1);
+        if (self.refuses)(number, &request) {
+            return Err(StoreError { kind: StoreErrorKind::Refused, detail: "403".into() });
+        }
+        let StoreRequest::Get { at, len, .. } = request else {
+            return Ok(StoreOk::Keys { keys: Vec::new(), has_more: false });
+        };
+        let [from, to] = [at, at + len].map(|at| self.object.len().min(at as usize));
         let missing = StoreError { kind: StoreErrorKind::NotFound, detail: "404".into() };
         let bytes = (self.fault)(number, self.object[from..to].to_vec()).ok_or(missing)?;
         Ok(StoreOk::Bytes(bytes.into()))
@@ -43,18 +51,26 @@ impl Host for OneObject<'_> {
     fn defer_interrupts(&self) { unreachable!() }
     fn connect(&self, _: &str, _: u16) -> Result<Box<dyn Connection + '_>> { unreachable!() }
     fn refusal(&self, _: ErrorCode, _: String) -> anyhow::Error { unreachable!() }
-    fn warn(&self, _: &str) { unreachable!() }
+    fn warn(&self, _: &str) { self.warnings.set(self.warnings.get() + 1) }
     fn show_time(&self, _: i64) -> String { unreachable!() }
     fn show_size(&self, _: u64) -> String { unreachable!() }
 }
 
-/// Reads a chunk that takes several probes to measure. Returns it, and the number of requests.
-fn read_despite(fault: Fault<'_>) -> (Chunk, usize) {
+/// A chunk that takes several probes to measure, in a store without faults.
+fn stored() -> (Chunk, OneObject<'static>) {
     let (mut builder, mut batch) = (ChunkBuilder::new(1 << 20), BatchBuilder::new(Codec::None));
     batch.push(100, None, Some(&vec![7; 20_000]), &[]);
     builder.push(batch.build_batch());
     let (chunk, body) = builder.finish(ChunkName::default(), 0, Vec::new());
-    let host = OneObject { object: body.concat(), requests: Cell::new(0), fault };
+    let (object, (requests, warnings)) = (body.concat(), Default::default());
+    let (fault, refuses) = (&|_, bytes| Some(bytes), &|_, _: &StoreRequest| false);
+    (chunk, OneObject { object, requests, fault, refuses, warnings })
+}
+
+/// Returns the chunk, and the number of requests.
+fn read_despite(fault: Fault<'_>) -> (Chunk, usize) {
+    let (chunk, host) = stored();
+    let host = OneObject { fault, ..host };
     let found = read_unlisted(&host, "key", chunk.name).expect("the store responds");
     assert_eq!(found.map(|found| found.chunk), Some(chunk));
     (chunk, host.requests.get())
@@ -78,4 +94,20 @@ fn one_misread_byte_of_the_footer_loses_nothing() {
 #[test]
 fn false_404s_do_not_restart_the_search_for_its_end() {
     read_despite(&|number, bytes| (number % 8 != 7).then_some(bytes));
+}
+
+#[test]
+fn only_a_refusal_of_the_object_alone_skips_a_replacement() {
+    // Whether it was found, unless that is unknown, and the number of warnings.
+    let read = |refuses: &dyn Fn(usize, &StoreRequest) -> bool| {
+        let (chunk, host) = stored();
+        let host = OneObject { refuses, ..host };
+        let found = read_replacement(&host, "key", chunk.name).ok();
+        (found.map(|found| found.is_some()), host.warnings.get())
+    };
+    let attempt = crate::bucket::BACKOFF_MS.len() + 1;
+    assert_eq!(read(&|_, _| true), (None, 0));
+    assert_eq!(read(&|number, _| number < attempt), (Some(true), 0));
+    assert_eq!(read(&|number, _| number != attempt), (None, 0), "a second outage");
+    assert_eq!(read(&|_, request| matches!(request, StoreRequest::Get { .. })), (Some(false), 1));
 }
