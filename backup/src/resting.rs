@@ -155,9 +155,12 @@ pub fn read_checkpoint(disk: &dyn Disk, dir: &Path) -> Result<Option<(&'static s
     let (chosen, wrong) = checkpoint::choose(files).map_err(|why| anyhow!("{dir}: {why}"))?;
     let chosen = chosen.map(|(place, checkpoint)| (checkpoint::NAMES[place], checkpoint));
     if let (Some(why), Some((name, _))) = (wrong.first(), &chosen) {
+        // A copy would hide from a broker that it must verify the older checkpoint's journal.
         bail!(
-            "{dir}: {why}: run `sordini check` on it. If the file is corrupt, move it away and put \
-             a copy of checkpoint/{name} in its place; a backup may then lack its newest records"
+            "{dir}: {why}: run `sordini check` on it. If it is a broker's directory, start the \
+             broker, which falls back to checkpoint/{name} if that is safe. Only in a backup, \
+             replace the corrupt file with a copy of checkpoint/{name}; the newest records may \
+             then be missing"
         );
     }
     Ok(chosen)
