@@ -19,7 +19,7 @@ fn in_every_mode(builder: Builder, check: impl Fn(&Broker)) {
 }
 
 fn connect(servers: &str, security: Security) -> sordini_broker::client::Result<Cluster> {
-    let config = ClientConfig { security, timeout: Duration::ZERO, ..ClientConfig::default() };
+    let config = ClientConfig { security, ..ClientConfig::default() };
     Cluster::connect(&servers.parse()?, config)
 }
 

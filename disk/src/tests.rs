@@ -57,6 +57,13 @@ impl Rig {
         came
     }
 
+    /// Runs the first operation, and takes its wake-up, which may follow its completion.
+    fn settle(&mut self, kind: OpKind, idle: bool) {
+        self.submit(vec![kind], idle);
+        self.woken.recv_timeout(Duration::from_secs(20)).expect("a wake-up");
+        self.wait(1).remove(0).result.expect("it succeeds");
+    }
+
     fn one(&mut self, kind: OpKind) -> DiskResult {
         self.submit(vec![kind], false);
         self.wait(1).remove(0).result
@@ -152,8 +159,7 @@ fn a_journal_group_is_read_back_as_written_inline_and_by_the_thread() {
 #[test]
 fn an_inline_write_is_answered_through_the_queue_and_wakes_the_loop() {
     let mut rig = Rig::new(Options { inline_bytes_max: 64 << 10, ..Options::default() });
-    rig.ok(OpKind::MakeDir { dir: DirName::Journal });
-    while rig.woken.try_recv().is_ok() {}
+    rig.settle(OpKind::MakeDir { dir: DirName::Journal }, false);
     rig.submit(vec![group(0, 0, 1, 1), group(0, 4096, 1, 1)], true);
     rig.woken.try_recv().expect("woken before submit returned");
     assert!(rig.woken.try_recv().is_err(), "once: the queue was not empty any more");
@@ -182,8 +188,7 @@ fn a_long_journal_write_does_not_run_on_the_loop() {
         .expect("an open disk")
     };
     rig.woken = woken;
-    rig.submit(vec![group(0, 0, 2, 1)], true);
-    rig.wait(1);
+    rig.settle(group(0, 0, 2, 1), true);
     assert_eq!(ran_on_us.load(Ordering::SeqCst), 0);
     rig.submit(vec![group(0, 0, 1, 1)], true);
     rig.wait(1);
@@ -437,9 +442,9 @@ fn an_older_format_becomes_the_newest_before_the_first_change_and_not_by_reading
 #[test]
 fn free_space_is_a_number_of_this_file_system() {
     let mut rig = Rig::new(Options::default());
-    let free = rig.disk.free();
+    let (began, free) = (Instant::now(), rig.disk.free());
     assert!(free > 0);
-    assert_eq!(rig.disk.free(), free, "asked again within 100 ms");
+    assert!(rig.disk.free() == free || began.elapsed() >= FREE_AGE_MAX, "asked again too soon");
 }
 
 #[test]

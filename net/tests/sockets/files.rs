@@ -179,7 +179,8 @@ fn the_head_of_a_response_leaves_with_its_first_chunk(mode: Mode) {
     stream.set_read_timeout(patience).unwrap();
     reply(Ok(segment.slice(at..at + len)));
     // The next chunk is asked for whether or not the peer takes this one.
-    let (next, ..) = reads.recv().unwrap();
+    // Dropping the reply would close the connection.
+    let (next, _, _reply) = reads.recv().unwrap();
     assert_eq!(next, at + len);
     expect(&mut stream, &want[..4 + len]);
 }
