@@ -64,7 +64,7 @@ PROTO
 venv/bin/python -m grpc_tools.protoc -I. -Iinclude -I"$(echo venv/lib/python*/site-packages)" \
     --python_out=. place.proto person.proto order.proto
 sed -i 's/^from confluent\.type /from confluent_kafka.schema_registry.confluent.type /' order_pb2.py
-rm -rf data
+rm -rf data ready said
 if [ "${SORDINI_NODES:-1}" = 3 ]; then
     exec python3 "$own/serializers_nodes.py" "$program"
 fi
@@ -72,7 +72,10 @@ fi
     --http-rest --log error > said &
 broker=$!
 trap 'kill $broker' EXIT
-until [ -s said ]; do sleep 0.1; done
+until [ -s ready ] && grep -q http:// said; do
+    kill -0 $broker
+    sleep 0.1
+done
 kafka=$(head -1 ready)
 http=$(grep -o 'http://[^/]*' said)
 PYTHONPATH=. venv/bin/python "$own/serializers.py" "$kafka" "$http"
