@@ -3,6 +3,7 @@
 use super::script::*;
 use serde_json::{Value, json};
 use sordini_broker::testing::{BugKind, NewRecord, TestBroker};
+use sordini_client::producer::Transaction;
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
 use std::ops::Range;
@@ -49,6 +50,12 @@ fn bill(broker: &TestBroker, orders: impl IntoIterator<Item = u32>, invoice: Inv
     for order in orders {
         produce_to(broker, "invoices".into(), None, invoices([order], invoice).build()).unwrap();
     }
+}
+
+fn bill_in(broker: &TestBroker, transaction: &Transaction, sequence: i32, batch: BatchBuilder) {
+    let batch = batch.producer(transaction.producer_id, transaction.producer_epoch, sequence);
+    let (id, batch) = (Some(transaction.id.clone()), batch.transactional().build());
+    assert_eq!(produce_to(broker, "invoices".into(), id, batch).unwrap(), 0);
 }
 
 fn interrupt(broker: &TestBroker) {
@@ -147,12 +154,35 @@ fn a_batch_that_is_kept_across_a_rebalance_defeats_transactions() {
         interrupt(&broker);
         fetch(&mut member(&broker, "g"), 0).unwrap();
         let transaction = begin(&broker, "t");
-        let batch = invoices((0..copies).flat_map(|_| 0..4), INVOICES[1]);
-        let batch = batch.producer(transaction.producer_id, transaction.producer_epoch, 0);
-        let (id, batch) = (Some(transaction.id.clone()), batch.transactional().build());
-        assert_eq!(produce_to(&broker, "invoices".into(), id, batch).unwrap(), 0);
+        bill_in(&broker, &transaction, 0, invoices((0..copies).flat_map(|_| 0..4), INVOICES[1]));
         commit_in(&broker, &transaction, 4);
         end(&broker, &transaction, true);
         assert_eq!(bugs(&broker), expected);
+    }
+}
+
+#[test]
+fn the_output_of_a_retry_group_with_the_same_producer_is_no_duplicate() {
+    // The topic `invoices` serves as the retry topic, to which its group writes the record again.
+    let (main, retry) = (("g", "orders"), ("other", "invoices"));
+    let twice = json!([["processed_twice", "output_twice", [[0, 0]]]]);
+    let cases = [
+        (vec![retry], json!([])),
+        (vec![main, retry], json!([])),
+        (vec![main], twice.clone()),
+        (vec![], twice),
+    ];
+    for (second, expected) in cases {
+        let broker = broker(0);
+        receive(&broker, 0..1);
+        interrupt(&broker);
+        fetch(&mut member(&broker, "g"), 0).unwrap();
+        let transaction = begin(&broker, "t");
+        for (sequence, sources) in [(0, &[main][..]), (1, &second)] {
+            bill_in(&broker, &transaction, sequence, invoices([0], INVOICES[0]));
+            sources.iter().for_each(|source| commit_for(&broker, &transaction, *source, 1));
+            end_with_version(&broker, &transaction, true, 4);
+        }
+        assert_eq!(bugs(&broker), expected, "{second:?}");
     }
 }

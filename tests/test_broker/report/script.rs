@@ -97,15 +97,24 @@ pub fn produce_in(broker: &TestBroker, transaction: &Transaction, values: &[&str
 }
 
 pub fn commit_in(broker: &TestBroker, transaction: &Transaction, committed_offset: i64) {
+    commit_for(broker, transaction, ("g", "orders"), committed_offset);
+}
+
+pub fn commit_for(
+    broker: &TestBroker,
+    transaction: &Transaction,
+    (group, topic): (&str, &str),
+    committed_offset: i64,
+) {
     let partitions =
         vec![TxnOffsetCommitRequestPartition { committed_offset, ..Default::default() }];
     let request = TxnOffsetCommitRequest {
         transactional_id: transaction.id.clone(),
-        group_id: "g".into(),
+        group_id: group.into(),
         producer_id: transaction.producer_id,
         producer_epoch: transaction.producer_epoch,
         topics: vec![TxnOffsetCommitRequestTopic {
-            name: ORDERS,
+            name: topic.into(),
             partitions,
             ..Default::default()
         }],
@@ -116,6 +125,16 @@ pub fn commit_in(broker: &TestBroker, transaction: &Transaction, committed_offse
 }
 
 pub fn end(broker: &TestBroker, transaction: &Transaction, committed: bool) {
+    end_with_version(broker, transaction, committed, 5);
+}
+
+/// Before version 5, the producer keeps its epoch for the next transaction.
+pub fn end_with_version(
+    broker: &TestBroker,
+    transaction: &Transaction,
+    committed: bool,
+    version: i16,
+) {
     let request = EndTxnRequest {
         transactional_id: transaction.id.clone(),
         producer_id: transaction.producer_id,
@@ -123,7 +142,7 @@ pub fn end(broker: &TestBroker, transaction: &Transaction, committed: bool) {
         committed,
         ..Default::default()
     };
-    assert_eq!(connect(broker).ask::<_, EndTxnResponse>(&request, 5).unwrap().error_code, 0);
+    assert_eq!(connect(broker).ask::<_, EndTxnResponse>(&request, version).unwrap().error_code, 0);
 }
 
 /// Looks up the group's offset as a new member does, and returns its connection for fetching.

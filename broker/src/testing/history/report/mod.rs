@@ -3,6 +3,7 @@
 mod bugs;
 mod consumed;
 mod findings;
+mod owners;
 mod produced;
 mod quiet;
 mod repeated;

@@ -8,6 +8,7 @@
 
 use super::consumed::Commits;
 use super::findings::{Context, Findings};
+use super::owners::{Owners, TransactionGroups};
 use super::repeated::Pairing;
 use super::stored::Status;
 use super::{BugKind, Finding, Report, text};
@@ -75,14 +76,21 @@ pub(super) fn analyze(context: &Context<'_>, commits: &Commits<'_>, report: &mut
     }
     let (outputs, mut findings, mut notes) = (Outputs::of(context), Findings::new(), Vec::new());
     let (mut twice, mut despite_transactions) = (Findings::new(), Findings::new());
+    let transactions = TransactionGroups::of(context);
+    let sharing = transactions.sharing();
     for (topic, groups) in &topics {
         let owners = Owners::of(context, groups.keys().copied());
         for (&group, inputs) in groups {
-            let is_own = |sent: &Sent| *sent.partition.topic != **topic && owners.owns(group, sent);
+            let is_own = |sent: &Sent| {
+                *sent.partition.topic != **topic
+                    && owners.owns(group, sent)
+                    && !transactions.is_for_others(group, sent)
+            };
             let pairing = Pairing::new(inputs, &outputs, &is_own);
-            // With a second topic, a surplus output may be that of another input.
+            // With a second topic or group, a surplus output may be that of another input.
             let has_one_topic = topics.values().filter(|all| all.contains_key(group)).count() == 1;
-            for (at, is_bug) in pairing.output_twice().into_iter().filter(|_| has_one_topic) {
+            let has_one_source = has_one_topic && !sharing.contains(&**group);
+            for (at, is_bug) in pairing.output_twice().into_iter().filter(|_| has_one_source) {
                 let Input { offset, again: Some(again), .. } = inputs[at] else { continue };
                 let (partition, after) = (&again.partition, context.before(again.tick));
                 let new = || Finding {
@@ -322,33 +330,5 @@ impl<'a> Outputs<'a> {
         let all = self.attempts.get(&link)?;
         let later = &all[all.partition_point(|sent| sent.tick <= since)..];
         later.iter().take(ATTEMPTS_MAX).find(|sent| is_own(sent)).map(|sent| sent.tick)
-    }
-}
-
-/// Tells which of the groups that read a topic a producer writes for.
-struct Owners<'a> {
-    /// The groups for which each client ID has acted.
-    groups: HashMap<&'a str, BTreeSet<&'a str>>,
-    /// The topic's only group, if it has one.
-    only: Option<&'a str>,
-}
-
-impl<'a> Owners<'a> {
-    fn of(context: &Context<'a>, all: impl ExactSizeIterator<Item = &'a Arc<str>>) -> Owners<'a> {
-        let (mut owners, count) = (Owners { groups: HashMap::new(), only: None }, all.len());
-        for group in all {
-            owners.only = (count == 1).then_some(&**group);
-            for client in context.ledger.members.get(group).into_iter().flatten() {
-                owners.groups.entry(client).or_default().insert(group);
-            }
-        }
-        owners
-    }
-
-    fn owns(&self, group: &str, sent: &Sent) -> bool {
-        match self.groups.get(&*sent.origin.client) {
-            Some(groups) => groups.len() == 1 && groups.contains(group),
-            None => self.only == Some(group),
-        }
     }
 }
