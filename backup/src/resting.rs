@@ -159,8 +159,8 @@ pub fn read_checkpoint(disk: &dyn Disk, dir: &Path) -> Result<Option<(&'static s
         bail!(
             "{dir}: {why}: run `sordini check` on it. If it is a broker's directory, start the \
              broker, which falls back to checkpoint/{name} if that is safe. Only in a backup, \
-             replace the corrupt file with a copy of checkpoint/{name}; the newest records may \
-             then be missing"
+             and if the file is corrupt, move it away and put a copy of checkpoint/{name} in its \
+             place; the newest records may then be missing"
         );
     }
     Ok(chosen)

@@ -1,17 +1,20 @@
 //! Reads the batches of chunks in the store, a chunk at a time.
 
-use super::{REREAD_MS, download, get, is_reachable, reread, slice};
+use super::{REREAD_MS, download, get, reread, slice};
 use crate::host::{Course, Host};
 use crate::import::batches::{Damage, Origin, Take};
 use crate::import::kafka::KafkaLog;
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use bytes::{Buf, Bytes};
 use sordini_core::chunk::{Block, Footer, Unlisted};
 use sordini_core::metadata::remote::{Chunk, ChunkName};
+use sordini_core::seam::store::StoreError;
 use sordini_wire::batch::Batch;
 use std::cell::Cell;
 use std::sync::atomic::Ordering::Relaxed;
 
+/// The error codes of S3 and Azure for an object in a storage class without immediate reads.
+const ARCHIVED: [&str; 3] = ["InvalidObjectState", "BlobArchived", "BlobBeingRehydrated"];
 /// The size of the reads that search for the end of an object.
 const PROBE_BYTES: u64 = 16 << 10;
 /// No footer is larger, and no object.
@@ -148,25 +151,22 @@ fn verify(chunk: &Chunk, bytes: &Bytes) -> Option<Vec<Batch>> {
     Some(batches)
 }
 
-/// An object that the store keeps refusing may be archived, and is skipped. An outage of the whole
-/// store proves nothing about it.
+/// An archived object is skipped. Any other error may be an outage, and proves nothing about it.
 pub(crate) fn read_replacement(
     host: &dyn Host,
     key: &str,
     name: ChunkName,
 ) -> Result<Option<Unlisted>> {
-    let attempt = || read_unlisted(host, key, name);
-    // An outage may end just after the first attempt, or begin during the second.
-    let second = match attempt() {
-        Err(_) if is_reachable(host) => attempt(),
-        found => return found,
-    };
-    match second {
-        Err(error) if is_reachable(host) => {
+    let is_archived = |error: &StoreError| ARCHIVED.iter().any(|code| error.detail.contains(code));
+    match read_unlisted(host, key, name) {
+        Err(error) if error.downcast_ref().is_some_and(is_archived) => {
             host.warn(&format!("sordini: warning: a possible replacement is skipped: {error:#}"));
             Ok(None)
         }
-        found => found,
+        found => found.context(
+            "cannot tell whether another object has the records of a lost one. Run the command \
+             again, or move that object out of the store to give them up",
+        ),
     }
 }
 

@@ -14,7 +14,6 @@ use crate::host::{Course, Host, Total};
 use crate::workers;
 use anyhow::{Context, Result, bail, ensure};
 use bytes::{Bytes, BytesMut};
-use sordini_core::metadata::remote::POINT_PREFIX;
 use sordini_core::seam::store::{StoreErrorKind, StoreOk, StoreRequest, StoreResult};
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
@@ -136,11 +135,6 @@ fn page(host: &dyn Host, prefix: &str, after: Option<&str>) -> Result<(Vec<Strin
         StoreOk::Keys { keys, has_more } if !(has_more && keys.is_empty()) => Ok((keys, has_more)),
         _ => bail!("the object store has answered a listing without keys"),
     }
-}
-
-/// Whether the store responds to a listing.
-fn is_reachable(host: &dyn Host) -> bool {
-    page(host, POINT_PREFIX, None).is_ok()
 }
 
 /// Like [`page`], but an empty one is asked for again.

@@ -21,6 +21,7 @@ struct OneObject<'a> {
     fault: Fault<'a>,
     /// Whether the request with a number is refused.
     refuses: &'a dyn Fn(usize, &StoreRequest) -> bool,
+    refusal: &'static str,
     warnings: Cell<usize>,
 }
 
@@ -29,7 +30,7 @@ impl Host for OneObject<'_> {
     fn store(&self, request: StoreRequest) -> StoreResult {
         let number = self.requests.replace(self.requests.get() + 1);
         if (self.refuses)(number, &request) {
-            return Err(StoreError { kind: StoreErrorKind::Refused, detail: "403".into() });
+            return Err(StoreError { kind: StoreErrorKind::Refused, detail: self.refusal.into() });
         }
         let StoreRequest::Get { at, len, .. } = request else {
             return Ok(StoreOk::Keys { keys: Vec::new(), has_more: false });
@@ -64,7 +65,7 @@ fn stored() -> (Chunk, OneObject<'static>) {
     let (chunk, body) = builder.finish(ChunkName::default(), 0, Vec::new());
     let (object, (requests, warnings)) = (body.concat(), Default::default());
     let (fault, refuses) = (&|_, bytes| Some(bytes), &|_, _: &StoreRequest| false);
-    (chunk, OneObject { object, requests, fault, refuses, warnings })
+    (chunk, OneObject { object, requests, fault, refuses, refusal: "", warnings })
 }
 
 /// Returns the chunk, and the number of requests.
@@ -97,17 +98,18 @@ fn false_404s_do_not_restart_the_search_for_its_end() {
 }
 
 #[test]
-fn only_a_refusal_of_the_object_alone_skips_a_replacement() {
+fn only_an_archived_replacement_is_skipped() {
     // Whether it was found, unless that is unknown, and the number of warnings.
-    let read = |refuses: &dyn Fn(usize, &StoreRequest) -> bool| {
+    let read = |refusal: &'static str, failures: usize| {
         let (chunk, host) = stored();
-        let host = OneObject { refuses, ..host };
+        let refuses = &|number: usize, request: &StoreRequest| {
+            number < failures && matches!(request, StoreRequest::Get { .. })
+        };
+        let host = OneObject { refuses, refusal, ..host };
         let found = read_replacement(&host, "key", chunk.name).ok();
         (found.map(|found| found.is_some()), host.warnings.get())
     };
-    let attempt = crate::bucket::BACKOFF_MS.len() + 1;
-    assert_eq!(read(&|_, _| true), (None, 0));
-    assert_eq!(read(&|number, _| number < attempt), (Some(true), 0));
-    assert_eq!(read(&|number, _| number != attempt), (None, 0), "a second outage");
-    assert_eq!(read(&|_, request| matches!(request, StoreRequest::Get { .. })), (Some(false), 1));
+    assert_eq!(read("AccessDenied", crate::bucket::BACKOFF_MS.len()), (Some(true), 0));
+    assert_eq!(read("AccessDenied", usize::MAX), (None, 0));
+    assert_eq!(read("InvalidObjectState (403 Forbidden)", usize::MAX), (Some(false), 1));
 }
