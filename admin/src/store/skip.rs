@@ -10,7 +10,9 @@ use anyhow::{Result, bail, ensure};
 use clap::Args;
 use serde_json::json;
 use sordini_client::time::rfc3339;
-use sordini_core::base::store_status::{Finding, FindingKind, StoreCommand, StoreReply};
+use sordini_core::base::store_status::{
+    Finding, FindingKind, StoreCommand, StoreReply, UNSAFE_SKIP,
+};
 
 /// For the help text.
 pub const EXAMPLES: &str = "\
@@ -33,7 +35,7 @@ pub struct SkipArgs {
     /// Any offset of the chunk
     #[arg(long)]
     offset: u64,
-    /// Skip and delete the chunk although it is not known to be lost, or its leader has the records
+    /// Skip and delete the chunk although it is not known to be lost, or its records may be elsewhere
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -98,16 +100,29 @@ pub fn run(args: &SkipArgs) -> Result<()> {
         ensure!(
             is_lost || args.force,
             "the controller has not found this chunk missing or corrupt, so nothing was changed. \
-             Check `sordini store status`, or add --force"
+             Check `sordini store status` for an outage. --force gives up the whole chunk, even if \
+             it is intact"
         );
+        let ensure_searched = |loss: Option<&str>| -> Result<()> {
+            ensure!(
+                args.force || !loss.is_some_and(|detail| detail.contains(UNSAFE_SKIP)),
+                "{UNSAFE_SKIP}, so nothing was changed. `sordini store status` names the cause. \
+                 Try again once the store works, or give them up with --force"
+            );
+            Ok(())
+        };
+        ensure_searched(loss)?;
         let offsets = count(range.to - range.from, "offset");
         if !args.confirm.to(&format!("give up the records at {offsets} for good{except}"))? {
             return Ok(false);
         }
         // This has the controller read the chunk again, if the question was open for long.
         session.run(command(None))?;
+        let found = if args.force { Vec::new() } else { findings(&mut session)? };
+        let loss = find_loss(&found, &key);
+        ensure_searched(loss)?;
         ensure!(
-            args.force || find_loss(&findings(&mut session)?, &key).is_some(),
+            args.force || loss.is_some(),
             "the chunk is no longer reported as lost, so nothing was changed. Check `sordini store \
              status`"
         );

@@ -9,6 +9,9 @@ mod codec;
 pub use codec::Tagged;
 pub(crate) use codec::{enums, numbered, put_fields, structs, take_fields};
 
+/// In the detail of a lost chunk, it makes `sordini store skip` require `--force`.
+pub const UNSAFE_SKIP: &str = "a skip may lose intact records";
+
 /// The number of the tagged field, far above those that Kafka assigns.
 pub const STORE_TAG: u32 = 21_332;
 

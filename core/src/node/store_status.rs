@@ -63,7 +63,8 @@ impl Node {
     ) -> (Result<StoreReply, CommandError>, Needs) {
         if let StoreCommand::Skip { topic, partition, offset, key } = &command {
             let at = (topic.as_str(), *partition, *offset);
-            let remains = self.maintenance.tiering.remains(&self.replicas, ctx.now.mono, at);
+            let remains =
+                self.maintenance.tiering.remains(&self.replicas, ctx.now.mono, at, key.is_none());
             let (reply, need) =
                 self.propose(ctx, |admin| skip(admin, at, key.as_deref(), &remains));
             if let (Ok(StoreReply::Chunk { range, .. }), Some(_)) = (&reply, key) {

@@ -10,6 +10,7 @@ use crate::tiers::{CONSUME, CREATE, PRODUCE, await_offload, options, records};
 use sordini_client::time::{now_ms, rfc3339};
 use sordini_core::metadata::remote::Heartbeat;
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 const NO_POINTS: &str = "--set=remote.log.recovery.points=0";
@@ -59,8 +60,21 @@ fn a_skip_keeps_what_an_old_copy_of_the_bucket_has() {
     merge(&shell, &store);
     shell.broker.stop();
     fs::remove_dir_all(&store).and_then(|()| fs::rename(&old, &store)).expect("put back");
+    // A link to itself is listed, but every read of it fails.
+    let (part, aside) =
+        (chunks(&store).into_iter().max().expect("a part"), dir.path().join("part"));
+    fs::rename(&part, &aside).and_then(|()| symlink(&part, &part)).expect("replaced");
 
     let shell = start(&data, &url(&store), &[NO_POINTS]);
+    until("the other parts are found", || {
+        shell.ok("store status").contains("older chunks have 2 of its offsets")
+    });
+    assert_fails(shell.run("store skip history --offset 1 --yes", ""), "once the store works");
+    fs::rename(&aside, &part).expect("put back");
+    for offset in [1, 9] {
+        let plan = format!("store skip history --offset {offset} --dry-run");
+        until("the search is complete", || shell.run(&plan, "").status.success());
+    }
     until("both losses are reported", || {
         let status = shell.ok("store status");
         status.contains("older chunks have 3 of its offsets") && status.contains("offsets 9 to 9")

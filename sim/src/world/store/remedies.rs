@@ -10,6 +10,7 @@ use crate::world::World;
 use crate::world::command::describe;
 use crate::world::statements::{Records, STATEMENTS, STATUS, items, remedies};
 use sordini_admin::remedy::Action;
+use sordini_core::base::store_status::UNSAFE_SKIP;
 use sordini_core::metadata::remote::{Chunk, Owner};
 use sordini_core::metadata::{FeatureLevel, PartitionId};
 
@@ -64,7 +65,10 @@ impl World {
         self.listed_records(|place, chunk| !chunk.is_gap() && lost.contains(&(place, chunk.name)))
     }
 
-    fn listed_records(&self, is_wanted: impl Fn(PartitionId, &Chunk) -> bool) -> Vec<Records> {
+    pub(in crate::world) fn listed_records(
+        &self,
+        is_wanted: impl Fn(PartitionId, &Chunk) -> bool,
+    ) -> Vec<Records> {
         let mut all = Vec::new();
         for (place, log) in &self.store.logs {
             let Some(start) = log.start else { continue };
@@ -90,7 +94,12 @@ impl World {
                     let mut exit = self.command(&format!("{line} --yes"))?;
                     // In a cluster, another replica repairs the corrupt records.
                     let is_stuck = ["lost", "corrupt_on_disk"].map(|key| exit.json()[key] == true);
-                    if exit.code != 0 && is_stuck == [true; 2] && !self.scenario.cluster {
+                    let is_stuck = is_stuck == [true; 2] && !self.scenario.cluster;
+                    let is_unread = exit.stderr.contains(UNSAFE_SKIP)
+                        && self.store.losses.failing.iter().any(|key| {
+                            !self.store.listed.1.contains(key) && status.stdout.contains(key)
+                        });
+                    if exit.code != 0 && (is_stuck || is_unread) {
                         exit = self.command(&format!("{line} --yes --force"))?;
                     }
                     let plan = exit.json();

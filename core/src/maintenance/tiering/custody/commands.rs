@@ -212,8 +212,11 @@ pub(crate) fn skip(
     let remnants = match remains {
         Remains::Remnants(remnants) => remnants,
         Remains::Rebuilt => return Err("the chunk has just been rebuilt from older objects".into()),
+        Remains::Unplanned => {
+            return Err("the chunk or the controller has changed; run the command again".into());
+        }
         Remains::Unknown => {
-            let why = "the controller is looking for these records in other objects".into();
+            let why = "the controller must first search the store for these records".into();
             return Ok(StoreReply::Waiting { why });
         }
     };

@@ -118,8 +118,8 @@ impl Schedule {
                 let (cause, end) = (entry.stale?.cause, entry.position.end);
                 finding(metadata, FindingKind::StalePartition, *place, end..end, cause.to_string())
             });
-        let offsets_left = |id| salvage.offsets_left(metadata, id);
-        stale.chain(self.scrub.losses.findings(View { metadata, index }, &offsets_left)).collect()
+        let remains = |id| salvage.describe(metadata, id);
+        stale.chain(self.scrub.losses.findings(View { metadata, index }, &remains)).collect()
     }
 
     pub(super) fn holds_compaction(&self, place: PartitionId) -> bool {

@@ -10,6 +10,7 @@ mod search;
 
 use super::scrub::{Losses, Object};
 use super::{Tiering, Warning};
+use crate::base::store_status::UNSAFE_SKIP;
 use crate::chunk::{self, Unlisted};
 use crate::context::Context;
 use crate::metadata::remote::{Chunk, ChunkId, ChunkName, Manifest};
@@ -18,7 +19,7 @@ use crate::replicas::Replicas;
 use crate::replicas::remote::Purpose;
 use crate::seam::store::{StoreRequest, StoreResult};
 use search::Search;
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono, Offset};
 
 /// The result of a search counts for so many task intervals, and for at least so many ms.
@@ -33,6 +34,8 @@ pub(super) struct Salvage {
     outcomes: BTreeMap<ChunkId, Outcome>,
     /// The chunk for which an operator waits.
     urgent: Option<ChunkId>,
+    /// The chunks that were not known to be lost when their skip was planned.
+    planned_intact: BTreeSet<ChunkId>,
     /// When the next search may begin, and when the next that repeats an earlier one.
     due: Mono,
     repeat_due: Mono,
@@ -50,6 +53,8 @@ struct Outcome {
     valid_until: Mono,
     /// By base offset, the longest first. They may overlap.
     remnants: Vec<Chunk>,
+    /// Why the store may have more records than the remnants.
+    doubt: Option<String>,
     is_rebuilt: bool,
 }
 
@@ -59,6 +64,8 @@ pub(crate) enum Remains {
     Unknown,
     /// It was lost, and is whole again.
     Rebuilt,
+    /// It is not known to be lost, and this controller has planned no such skip.
+    Unplanned,
     Remnants(Vec<Chunk>),
 }
 
@@ -101,15 +108,24 @@ impl Salvage {
         }
     }
 
-    /// How many offsets of a lost chunk its remnants have.
-    pub fn offsets_left(&self, metadata: &Metadata, id: ChunkId) -> u64 {
+    /// What the last search adds to the finding of a lost chunk. `sordini store skip` parses it.
+    pub fn describe(&self, metadata: &Metadata, id: ChunkId) -> String {
         let (Some((manifest, lost)), Some(outcome)) =
             (listed(metadata, id), self.outcomes.get(&id))
         else {
-            return 0;
+            return String::new();
         };
         let pieces = patch(manifest, lost, &outcome.remnants).into_iter().filter(|c| !c.is_gap());
-        pieces.map(|chunk| chunk.next.0 - chunk.name.base.max(manifest.start).0).sum()
+        let left: u64 =
+            pieces.map(|chunk| chunk.next.0 - chunk.name.base.max(manifest.start).0).sum();
+        let mut text = String::new();
+        if left > 0 {
+            text += &format!("; older chunks have {left} of its offsets, which a skip keeps");
+        }
+        if let Some(doubt) = &outcome.doubt {
+            text += &format!("; {doubt}, so {UNSAFE_SKIP}");
+        }
+        text
     }
 
     fn begin(&mut self, replicas: &mut Replicas, id: ChunkId, wants_tails: bool) {
@@ -174,8 +190,12 @@ impl Tiering {
         let (metadata, block_bytes) = (&replicas.metadata, cx.local.limits.chunk_block_bytes);
         let id @ (place, name) = (search.place, search.lost.name);
         let (manifest, lost) = listed(metadata, id).expect("the caller has checked that");
-        let mut outcome =
-            Outcome { valid_until: valid_until(cx), remnants: Vec::new(), is_rebuilt: false };
+        let mut outcome = Outcome {
+            valid_until: valid_until(cx),
+            remnants: Vec::new(),
+            doubt: None,
+            is_rebuilt: false,
+        };
         if cx.local.config.remote.is_read_only {
             let all = search.chunks.iter().filter_map(|one| one.replacement(manifest, block_bytes));
             let all = all.filter(|new| new.name.base <= name.base && lost.next <= new.next);
@@ -195,7 +215,16 @@ impl Tiering {
             chunk::rebuild(&lost, &Vec::from_iter(all), block_bytes)
         });
         outcome.remnants.extend(chunks.iter().filter_map(|one| remnant(metadata, id, one)));
+        if let Some(key) = search.unread.first() {
+            outcome.doubt = Some(format!("{key} may have some of its records, but cannot be read"));
+            // An operator may be confirming a skip that was planned with the last result.
+            let known = self.salvage.outcomes.get(&id).into_iter().flat_map(|old| &old.remnants);
+            outcome.remnants.extend(known.filter(|c| search.unread.contains(&c.name.key(place))));
+        }
         outcome.remnants.sort_by_key(|chunk| (chunk.name.base, std::cmp::Reverse(chunk.next)));
+        if body.is_some() {
+            outcome.doubt = Some("older objects have all its records".into());
+        }
         match body.filter(|_| self.owns_store(replicas, cx.now())) {
             Some(body) => {
                 let step = Step::Put(id, Outcome { is_rebuilt: true, ..outcome });
@@ -211,6 +240,7 @@ impl Tiering {
         replicas: &Replicas,
         now: Mono,
         (topic, index, offset): (&str, i32, u64),
+        is_plan: bool,
     ) -> Remains {
         let found = replicas.metadata.topic(topic).and_then(|topic| {
             let manifest = replicas.metadata.manifest((topic.id, index))?;
@@ -222,6 +252,16 @@ impl Tiering {
         let is_lost = schedule.is_some_and(|own| own.scrub.losses.has(Object::Chunk(place, chunk)));
         let is_checked =
             schedule.is_some_and(|own| own.scrub.is_checking(Object::Chunk(place, chunk)));
+        // A new controller knows no losses, and must not take a retried skip for a forced one.
+        let (id, planned) = ((place, chunk.name), &mut self.salvage.planned_intact);
+        planned.retain(|id| listed(&replicas.metadata, *id).is_some());
+        if is_lost {
+            planned.remove(&id);
+        } else if is_plan {
+            planned.insert(id);
+        } else if !planned.contains(&id) {
+            return Remains::Unplanned;
+        }
         // The object may have been put back, and the scrub checks only one loss in a round.
         let key = chunk.name.key(place);
         let checked_at = schedule.and_then(|own| own.scrub.losses.checked_at(&key));
@@ -233,12 +273,18 @@ impl Tiering {
             }
             return Remains::Unknown;
         }
-        match self.salvage.outcomes.get(&(place, chunk.name)).filter(|old| now < old.valid_until) {
+        match self.salvage.outcomes.get(&id).filter(|old| now < old.valid_until) {
             Some(outcome) if outcome.is_rebuilt && !is_lost => Remains::Rebuilt,
             Some(outcome) if outcome.is_rebuilt && is_checked => Remains::Unknown,
-            Some(outcome) => Remains::Remnants(outcome.remnants.clone()),
-            None if is_lost && self.owns_store(replicas, now) => {
-                self.salvage.urgent = Some((place, chunk.name));
+            Some(outcome) => {
+                // The operator will try again.
+                if is_lost && outcome.doubt.is_some() {
+                    self.salvage.urgent = Some(id);
+                }
+                Remains::Remnants(outcome.remnants.clone())
+            }
+            None if is_lost => {
+                self.salvage.urgent = Some(id);
                 Remains::Unknown
             }
             // Whatever has records of the gap stays in the store, as left over.

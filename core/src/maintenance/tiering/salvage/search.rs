@@ -3,7 +3,7 @@
 use crate::chunk::{Footer, Unlisted};
 use crate::metadata::PartitionId;
 use crate::metadata::remote::{CUT_PREFIX, Chunk, ChunkName, Manifest, partition_prefix};
-use crate::seam::store::{StoreOk, StoreRequest, StoreResult};
+use crate::seam::store::{StoreErrorKind, StoreOk, StoreRequest, StoreResult};
 use bytes::BytesMut;
 
 /// A key does not tell where its object ends, so this many before the lost chunk are read.
@@ -25,6 +25,8 @@ pub(super) struct Search {
     /// The intact objects that overlap it.
     pub chunks: Vec<Unlisted>,
     pub tails: Vec<Unlisted>,
+    /// The keys of the objects that were passed over after an error. They may be intact.
+    pub unread: Vec<String>,
     /// Tails come second, and only if they are wanted.
     is_at_tails: bool,
     wants_tails: bool,
@@ -33,6 +35,8 @@ pub(super) struct Search {
     step: Step,
     /// The failed attempts at this page or candidate.
     failures: u32,
+    /// Whether one of them ended with an error other than a 404.
+    has_error: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -41,7 +45,7 @@ enum Step {
     Read(BytesMut),
     /// No checksum covers an unlisted footer, so two reads must agree.
     Confirm(Box<Unlisted>),
-    /// A read has failed. A listing tells an unreadable object from an outage.
+    /// A read has failed. If a listing fails too, the search ends.
     Probe,
     Done,
 }
@@ -65,19 +69,20 @@ impl Search {
             lost,
             chunks,
             tails,
+            unread: Vec::new(),
             is_at_tails: false,
             wants_tails,
             candidates,
             step,
             failures,
+            has_error: false,
         }
     }
 
     /// The next request; `None` once the search is complete.
     pub fn request(&self) -> Option<StoreRequest> {
-        let root = if self.is_at_tails { CUT_PREFIX } else { "" };
         let list = |after| {
-            let prefix = format!("{root}{}", partition_prefix(self.place));
+            let prefix = format!("{}{}", self.root(), partition_prefix(self.place));
             Some(StoreRequest::List { prefix, after })
         };
         let (at, len) = match &self.step {
@@ -87,8 +92,16 @@ impl Search {
             Step::Confirm(found) => (found.chunk.bytes, found.chunk.footer_bytes.into()),
             Step::Done => return None,
         };
-        let key = format!("{root}{}", self.candidates.last()?.key(self.place));
-        Some(StoreRequest::Get { key, at, len })
+        Some(StoreRequest::Get { key: self.key()?, at, len })
+    }
+
+    fn root(&self) -> &'static str {
+        if self.is_at_tails { CUT_PREFIX } else { "" }
+    }
+
+    /// The key of the candidate that is being read.
+    fn key(&self) -> Option<String> {
+        Some(format!("{}{}", self.root(), self.candidates.last()?.key(self.place)))
     }
 
     /// An object that stays unreadable is passed over; the next search tries it again.
@@ -117,7 +130,10 @@ impl Search {
                 self.next_candidate()
             }
             (_, Ok(_)) => self.retry(),
-            (_, Err(_)) => Step::Probe,
+            (_, Err(error)) => {
+                self.has_error |= error.kind != StoreErrorKind::NotFound;
+                Step::Probe
+            }
         };
         Ok(())
     }
@@ -159,11 +175,15 @@ impl Search {
     }
 
     fn retry(&mut self) -> Step {
-        if self.count_failure() { self.read() } else { self.next_candidate() }
+        if self.count_failure() {
+            return self.read();
+        }
+        self.unread.extend(self.key().filter(|_| self.has_error));
+        self.next_candidate()
     }
 
     fn next_candidate(&mut self) -> Step {
-        self.failures = 0;
+        (self.failures, self.has_error) = (0, false);
         self.candidates.pop();
         self.read()
     }
@@ -192,7 +212,7 @@ mod tests {
     use super::*;
     use crate::chunk::ChunkBuilder;
     use crate::metadata::TopicId;
-    use crate::seam::store::{StoreError, StoreErrorKind};
+    use crate::seam::store::StoreError;
     use bytes::Bytes;
     use sordini_log::Offset;
     use sordini_wire::batch::BatchBuilder;
@@ -209,7 +229,7 @@ mod tests {
         let mut search = Search::new(place, &manifest, Chunk { next: Offset(2), ..part }, false);
         for number in 0..20 {
             let response = match search.request() {
-                None => return Some(search.chunks.len()),
+                None => return search.unread.is_empty().then_some(search.chunks.len()),
                 Some(StoreRequest::Get { at, .. }) => {
                     StoreOk::Bytes(Bytes::from(body.concat()).slice(at as usize..))
                 }
@@ -222,6 +242,10 @@ mod tests {
 
     fn refused(_: StoreOk) -> StoreResult {
         Err(StoreError { kind: StoreErrorKind::Refused, detail: String::new() })
+    }
+
+    fn missing(_: StoreOk) -> StoreResult {
+        Err(StoreError { kind: StoreErrorKind::NotFound, detail: String::new() })
     }
 
     fn short(response: StoreOk) -> StoreResult {
@@ -242,10 +266,10 @@ mod tests {
     }
 
     #[test]
-    fn a_part_that_stays_unreadable_is_passed_over() {
-        for fault in [refused, short] {
+    fn only_a_missing_or_corrupt_part_counts_as_lost() {
+        for (fault, found) in [refused, missing, short].into_iter().zip([None, Some(0), Some(0)]) {
             let reads = |_, ok| if matches!(ok, StoreOk::Bytes(_)) { fault(ok) } else { Ok(ok) };
-            assert_eq!(parts_found(&reads), Some(0));
+            assert_eq!(parts_found(&reads), found);
         }
     }
 }

@@ -73,7 +73,7 @@ impl Losses {
     pub fn findings(
         &self,
         view: View<'_>,
-        offsets_left: &dyn Fn(ChunkId) -> u64,
+        remains: &dyn Fn(ChunkId) -> String,
     ) -> Vec<store_status::Finding> {
         let needed = self.by_key.values().filter(|loss| loss.check.object.is_needed(view));
         let describe = |loss: &Loss| {
@@ -82,10 +82,7 @@ impl Losses {
                 return None;
             };
             let (kind, offsets) = (FindingKind::LostChunk, chunk.name.base..chunk.next);
-            let mut cause = loss.cause();
-            if let left @ 1.. = offsets_left((place, chunk.name)) {
-                cause += &format!("; older chunks have {left} of its offsets, which a skip keeps");
-            }
+            let cause = loss.cause() + &remains((place, chunk.name));
             finding(view.metadata, kind, place, offsets, cause)
         };
         needed.filter(|loss| !loss.check.object.is_replaceable(view)).filter_map(describe).collect()
