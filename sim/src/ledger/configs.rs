@@ -28,6 +28,8 @@ pub struct Configs {
     next: u64,
     /// How long an old value may still hold on some node.
     pub propagation: Propagation,
+    /// The keys that were changed on another cluster, from which a mirror copies them.
+    mirrored: Vec<&'static str>,
 }
 
 /// All changes of a setting.
@@ -119,6 +121,15 @@ impl Configs {
     /// Every setting for which a change was requested.
     pub fn touched(&self) -> impl Iterator<Item = Setting> {
         self.settings.keys().copied()
+    }
+
+    /// The keys that may have changed for some topic, also through a mirror.
+    pub(crate) fn changed_keys(&self) -> impl Iterator<Item = &'static str> {
+        self.touched().map(|(_, key)| key).chain(self.mirrored.iter().copied())
+    }
+
+    pub(crate) fn mirror(&mut self, source: &Configs) {
+        self.mirrored.extend(source.changed_keys());
     }
 
     /// Whether anybody ever asked for a change.

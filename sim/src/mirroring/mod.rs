@@ -190,6 +190,7 @@ impl World {
         }
         let second = if first == Side::Old { Some(new) } else { old };
         let Some(mut second) = second else { return Ok(()) };
+        second.ledger.configs.mirror(&self.ledger.configs);
         let audited = audit(&mut second);
         if audited.is_err() {
             self.now = second.now;

@@ -34,8 +34,7 @@ impl World {
         // In a crowd, small writes get entries only every so many bytes.
         let is_thinned = self.all_marks().of(Mark::IndexThinned) > 0;
         let thinned = if is_thinned { self.scenario.storage.write_bytes_min } else { 0 };
-        let is_changed = |(_, key): (_, &str)| key.contains("index");
-        let is_constant = !self.ledger.configs.touched().any(is_changed);
+        let is_constant = !self.ledger.configs.changed_keys().any(|key| key.contains("index"));
         let looks = self.looks.entry(INDEXES).or_default();
         for node in self.nodes.iter().filter(|node| node.listening) {
             let counts = node.platter.counts;

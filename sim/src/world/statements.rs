@@ -378,7 +378,14 @@ impl World {
             };
             let data = response.responses.first().and_then(|topic| topic.partitions.first());
             if data.is_some_and(|data| data.error_code == ErrorCode::KAFKA_STORAGE_ERROR.0) {
-                return Ok(Some(Records { offsets: at..at + 1, ..records.clone() }));
+                // A fetch in a gap fails for the records after it.
+                let mut first = Records { offsets: at..at + 1, ..records.clone() };
+                for gap in self.listed_records(|_, chunk| chunk.is_gap()) {
+                    if gap.contains(&first) {
+                        first.offsets = gap.offsets.end..gap.offsets.end + 1;
+                    }
+                }
+                return Ok(Some(first));
             }
             let bytes =
                 data.and_then(|data| data.records.as_ref()?.contiguous()).unwrap_or_default();
