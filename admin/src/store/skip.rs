@@ -103,33 +103,40 @@ pub fn run(args: &SkipArgs) -> Result<()> {
              Check `sordini store status` for an outage. --force gives up the whole chunk, even if \
              it is intact"
         );
-        let ensure_searched = |loss: Option<&str>| -> Result<()> {
-            ensure!(
-                args.force || !loss.is_some_and(|detail| detail.contains(UNSAFE_SKIP)),
-                "{UNSAFE_SKIP}, so nothing was changed. `sordini store status` names the cause. \
-                 Try again once the store works, or give them up with --force"
-            );
-            Ok(())
-        };
-        ensure_searched(loss)?;
+        ensure!(
+            !loss.is_some_and(|detail| detail.contains(UNSAFE_SKIP)) || args.force,
+            "{UNSAFE_SKIP}, so nothing was changed. `sordini store status` or the controller's log \
+             names the cause. Try again once the store works, or give them up with --force"
+        );
         let offsets = count(range.to - range.from, "offset");
         if !args.confirm.to(&format!("give up the records at {offsets} for good{except}"))? {
             return Ok(false);
         }
         // This has the controller read the chunk again, if the question was open for long.
         session.run(command(None))?;
-        let found = if args.force { Vec::new() } else { findings(&mut session)? };
-        let loss = find_loss(&found, &key);
-        ensure_searched(loss)?;
-        ensure!(
-            args.force || loss.is_some(),
-            "the chunk is no longer reported as lost, so nothing was changed. Check `sordini store \
-             status`"
-        );
+        // Even --force accepts only the loss that was shown, and a new controller may know less.
+        if let Some(shown) = loss {
+            ensure_unchanged(shown, find_loss(&findings(&mut session)?, &key))?;
+        }
         session.run(command(Some(key.clone()))).map(|_| true)
     };
     let outcome = execute();
     session.finish(plan, outcome, &format!("skipped {what}{except}"))
+}
+
+fn ensure_unchanged(shown: &str, current: Option<&str>) -> Result<()> {
+    let Some(current) = current else {
+        bail!(
+            "the chunk is no longer reported as lost, so nothing was changed. Check `sordini store \
+             status`"
+        );
+    };
+    ensure!(
+        current == shown,
+        "the controller now reports that {}. Nothing was changed; run the command again",
+        visible(current)
+    );
+    Ok(())
 }
 
 fn findings(session: &mut Session) -> Result<Vec<Finding>> {
@@ -141,4 +148,17 @@ fn findings(session: &mut Session) -> Result<Vec<Finding>> {
 fn find_loss<'a>(findings: &'a [Finding], key: &str) -> Option<&'a str> {
     let mut losses = findings.iter().filter(|one| one.kind == FindingKind::LostChunk);
     losses.find(|one| one.detail.contains(key)).map(|one| one.detail.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_skip_stops_if_the_loss_has_changed_since_its_plan() {
+        let shown = "key is missing; older chunks have 3 of its offsets, which a skip keeps";
+        assert!(ensure_unchanged(shown, Some(shown)).is_ok());
+        assert!(ensure_unchanged(shown, Some("key is missing")).is_err());
+        assert!(ensure_unchanged(shown, None).is_err());
+    }
 }
