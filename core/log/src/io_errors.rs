@@ -8,7 +8,7 @@
 //! | segment, index, checkpoint, name | again later | fatal     | fatal       | doubt      |
 //! | clean-up, rebuilt index          | again later | postpone  | postpone    | doubt      |
 //! | read at boot                     | unreadable  | not there | unreadable  | unreadable |
-//! | list for a sweep                 | skip        | skip      | skip        | skip       |
+//! | list for a sweep                 | postpone    | skip      | postpone    | skip       |
 //!
 //! A failed write or sync is never tried again on the same file and believed: the kernel may have marked
 //! the lost pages clean ("fsyncgate"), so the process ends and recovery reads what is really there. A
@@ -70,7 +70,8 @@ pub enum Verdict {
 pub fn verdict(purpose: Purpose, kind: DiskErrorKind) -> Verdict {
     use DiskErrorKind::{Corrupt, Full, Io, NotFound, Stale};
     match (purpose, kind) {
-        (Purpose::Sweep, _) => Verdict::Skip,
+        (Purpose::Sweep, NotFound | Stale) => Verdict::Skip,
+        (Purpose::Sweep, Full | Io | Corrupt) => Verdict::Postpone,
         (Purpose::BootRead, NotFound) => Verdict::Absent,
         (Purpose::BootRead, Full | Io | Corrupt | Stale) => Verdict::Unreadable,
         (Purpose::Founding, Full) => Verdict::Refuse,
@@ -103,7 +104,7 @@ mod tests {
             (Store, Retry, Fatal, Fatal, Doubt),
             (Cleanup, Retry, Postpone, Postpone, Doubt),
             (BootRead, Unreadable, Absent, Unreadable, Unreadable),
-            (Sweep, Skip, Skip, Skip, Skip),
+            (Sweep, Postpone, Skip, Postpone, Skip),
         ] {
             assert_eq!(verdict(purpose, Full), full, "{purpose:?}");
             assert_eq!(verdict(purpose, NotFound), missing, "{purpose:?}");

@@ -116,7 +116,7 @@ impl Sweep {
     }
 
     /// A directory was listed: removes what nobody names. Returns its entries, unless the disk did
-    /// not give them; the next boot looks again then.
+    /// not give them; a later sweep looks again then.
     pub fn done(
         &mut self,
         step: SweepStep,
