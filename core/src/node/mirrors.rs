@@ -150,7 +150,12 @@ impl Node {
             || std::iter::successors(groups.from(0), move |(index, _)| groups.from(index + 1));
         let here = Holdings {
             metadata,
-            has_room: replicas.storage().room() == Room::Free,
+            has_room: match replicas.storage().room() {
+                Room::Free => true,
+                // A busy copy keeps the backlog full.
+                Room::Full => replicas.storage().has_reserve(),
+                Room::ReadOnly => false,
+            },
             leader_of: &|log| replicas.leader_of(log).map(|(node, _)| node),
             coordinators: &|| loaded().map(|(index, _)| index).collect(),
             groups_of: &|topic| {
