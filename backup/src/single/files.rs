@@ -241,7 +241,13 @@ fn has_last_batch(file: &dyn File, segment: &Segment) -> bool {
     if segment.round > 0 {
         return true;
     }
-    let mut at = segment.bytes.saturating_sub(segment.unindexed_bytes.into());
+    // If the index was thinned, no batch need begin there.
+    let indexed = segment.bytes.saturating_sub(segment.unindexed_bytes.into());
+    reaches_end(file, segment, indexed) || reaches_end(file, segment, 0)
+}
+
+/// Whether the batches from `at` on lead to an intact one that ends where the segment does.
+fn reaches_end(file: &dyn File, segment: &Segment, mut at: u64) -> bool {
     while at < segment.bytes {
         let (mut base, mut length) = ([0; 8], [0; 4]);
         let read = file.read_exact_at(&mut base, at).and(file.read_exact_at(&mut length, at + 8));
