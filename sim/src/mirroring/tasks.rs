@@ -96,7 +96,12 @@ impl<'a> Tasks<'a> {
     }
 
     pub(crate) fn finish(mut self, world: &mut World) -> Result<(), Failure> {
-        let (end, mut checked_at) = (world.now + PATIENCE, 0);
+        // With a window of one byte, the audit alone can take half a minute to read the logs.
+        let mut clusters =
+            std::iter::once(&*world.scenario).chain(world.scenario.second.as_deref());
+        let patience =
+            if clusters.any(|one| one.pace.window == 1) { 3 * PATIENCE } else { PATIENCE };
+        let (end, mut checked_at) = (world.now + patience, 0);
         while self.is_running() {
             if world.now >= checked_at + SECOND {
                 world.add_requested_space()?;

@@ -103,6 +103,10 @@ impl World {
                 }
             }
             if end > last {
+                // A disk may have filled during the audit, and its node retries the write.
+                if self.add_requested_space()? {
+                    return self.settle();
+                }
                 let what = format!("disk I/O is still running at {} ms", self.now / MS);
                 return Err(Failure::new("resources", what));
             }

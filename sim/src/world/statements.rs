@@ -365,6 +365,7 @@ impl World {
             };
             let (node, led) = (leader.id, &leader.shard.node().partitions()[&log]);
             at = at.max(led.log_start().0);
+            let local_start = led.start().0;
             if at >= offsets.end.min(led.end().0) {
                 return Ok(None);
             }
@@ -378,11 +379,12 @@ impl World {
             };
             let data = response.responses.first().and_then(|topic| topic.partitions.first());
             if data.is_some_and(|data| data.error_code == ErrorCode::KAFKA_STORAGE_ERROR.0) {
-                // A fetch in a gap fails for the records after it.
+                // A fetch in a gap fails for the records after it. Local records hide a gap.
                 let mut first = Records { offsets: at..at + 1, ..records.clone() };
                 for gap in self.listed_records(|_, chunk| chunk.is_gap()) {
-                    if gap.contains(&first) {
-                        first.offsets = gap.offsets.end..gap.offsets.end + 1;
+                    if first.offsets.start < local_start && gap.contains(&first) {
+                        let next = gap.offsets.end.min(local_start);
+                        first.offsets = next..next + 1;
                     }
                 }
                 return Ok(Some(first));

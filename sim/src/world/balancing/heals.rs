@@ -161,7 +161,9 @@ impl World {
         let Some(layout) = self.layout() else { return Ok(()) };
         let metadata = self.informed_metadata();
         let was_marked = |id: &u32| {
-            metadata.is_some_and(|metadata| metadata.balance().marks(NodeId(*id as i32)).is_some())
+            // A new node may have marks too, which only record its rack.
+            let marks = metadata.and_then(|metadata| metadata.balance().marks(NodeId(*id as i32)));
+            marks.is_some_and(|marks| marks.is_lost || marks.is_draining || marks.since_ms != 0)
         };
         let empty = layout.nodes.keys().copied().filter(|id| layout.replicas_on(*id) == 0);
         let emptied = Vec::from_iter(empty.filter(was_marked));

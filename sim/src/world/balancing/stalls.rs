@@ -242,10 +242,16 @@ impl World {
             let own = Vec::from_iter(partitions.filter(|one| one.replicas.contains(&id)));
             // Its relief may have begun, and wait for the node that takes the replicas.
             let leaving = own.iter().filter(|one| !one.target.contains(&id));
+            // A partition without a working leader cannot leave before its broken replicas return.
+            let broken = own
+                .iter()
+                .filter(|one| !self.leader(one.log).is_some_and(|leader| self.can_work(leader)))
+                .flat_map(|one| one.replicas.iter().copied())
+                .filter(|other| !self.can_work(&self.nodes[other.0 as usize]));
             (percent > limit && !own.is_empty()).then(|| Defect {
                 what: format!("node {} is {percent} % full", node.id),
                 goal: Goal::DiskSpace,
-                nodes: leaving.flat_map(|one| one.added()).chain([id]).collect(),
+                nodes: leaving.flat_map(|one| one.added()).chain(broken).chain([id]).collect(),
                 is_dead: false,
             })
         };
