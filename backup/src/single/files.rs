@@ -283,3 +283,37 @@ pub fn prune(disk: &dyn Disk, dir: &Path, log: &SavedLog) -> Result<()> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::Stat;
+    use sordini_log::{Offset, Wall};
+    use sordini_wire::batch::BatchBuilder;
+    use sordini_wire::codec::Codec;
+    use std::io::Read;
+
+    struct Contents<'a>(&'a [u8]);
+
+    #[rustfmt::skip]
+    impl File for Contents<'_> {
+        fn read_at(&self, bytes: &mut [u8], at: u64) -> io::Result<usize> {
+            self.0.get(at as usize..).unwrap_or_default().read(bytes)
+        }
+        fn write_at(&self, _: &[u8], _: u64) -> io::Result<()> { unreachable!() }
+        fn set_len(&self, _: u64) -> io::Result<()> { unreachable!() }
+        fn sync(&self) -> io::Result<()> { unreachable!() }
+        fn stat(&self) -> io::Result<Stat> { unreachable!() }
+    }
+
+    #[test]
+    fn a_segment_with_a_thinned_index_is_whole_unless_its_file_is_short() {
+        let mut batch = BatchBuilder::new(Codec::None);
+        batch.push(100, None, Some(&[7; 5000]), &[]);
+        let (bytes, mut segment) = (batch.build(), Segment::new(Offset(0), Wall(0)));
+        (segment.next, segment.bytes, segment.unindexed_bytes) =
+            (Offset(1), bytes.len() as u64, 4097);
+        assert!(has_last_batch(&Contents(&bytes), &segment));
+        assert!(!has_last_batch(&Contents(&bytes[..bytes.len() - 1]), &segment));
+    }
+}
