@@ -58,6 +58,8 @@ struct Mirrored {
 /// See the module.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Mirrors {
+    /// The journal's last durable group when copied offsets were last stored.
+    pub offsets_stored_after: u64,
     all: BTreeMap<String, Mirrored>,
     keyring: Keyring,
     /// The state of the mirrors and of the keyring that `all` reflects.

@@ -35,6 +35,8 @@ pub(crate) struct Holdings<'a> {
     pub metadata: &'a Metadata,
     /// Whether the disk takes more offsets.
     pub has_room: bool,
+    /// Whether they must wait for its backlog.
+    pub is_congested: bool,
     pub leader_of: &'a dyn Fn(LogId) -> Option<NodeId>,
     /// The partitions of `__consumer_offsets` whose coordinators are loaded.
     pub coordinators: &'a dyn Fn() -> Vec<i32>,

@@ -148,14 +148,12 @@ impl Node {
         let metadata: &Metadata = &replicas.metadata;
         let loaded =
             || std::iter::successors(groups.from(0), move |(index, _)| groups.from(index + 1));
+        let (room, durable) = (replicas.storage().room(), replicas.storage().durable().0);
         let here = Holdings {
             metadata,
-            has_room: match replicas.storage().room() {
-                Room::Free => true,
-                // A busy copy keeps the backlog full.
-                Room::Full => replicas.storage().has_reserve(),
-                Room::ReadOnly => false,
-            },
+            has_room: room != Room::ReadOnly,
+            // A busy copy keeps the backlog full, so offsets may exceed it once for each sync.
+            is_congested: room == Room::Full && durable == self.mirrors.offsets_stored_after,
             leader_of: &|log| replicas.leader_of(log).map(|(node, _)| node),
             coordinators: &|| loaded().map(|(index, _)| index).collect(),
             groups_of: &|topic| {
@@ -172,6 +170,7 @@ impl Node {
 
     fn store_copied(&mut self, ctx: &mut TurnContext<'_>, copied: CopiedGroup) {
         let CopiedGroup { mirror, group, is_share, offsets } = copied;
+        self.mirrors.offsets_stored_after = self.replicas.storage().durable().0;
         let (Lent { coordinators, replicas, .. }, mut cx) = self.lend(ctx);
         let stored =
             coordinators.coordinate(replicas, &mut cx, &group, |groups, turn| match is_share {

@@ -609,6 +609,10 @@ impl Round {
             self.miss("", "the disk of their coordinator here is full".into());
             self.found.clear();
         }
+        if here.is_congested && !self.found.is_empty() {
+            port.after_ms(port.timing.step_ms);
+            return None;
+        }
         for found in self.found.split_off(self.found.len().saturating_sub(GROUPS_MAX)) {
             out.extend(self.clamp(here.metadata, source, found));
         }
