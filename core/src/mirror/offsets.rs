@@ -35,7 +35,7 @@ pub(crate) struct Holdings<'a> {
     pub metadata: &'a Metadata,
     /// Whether the disk takes more offsets.
     pub has_room: bool,
-    /// Whether they must wait for its backlog.
+    /// Whether they must wait for other writes.
     pub is_congested: bool,
     pub leader_of: &'a dyn Fn(LogId) -> Option<NodeId>,
     /// The partitions of `__consumer_offsets` whose coordinators are loaded.
@@ -210,6 +210,8 @@ impl OffsetCopier {
         if self.running.is_none() {
             self.begin_periodic(port, here, source);
         }
+        // Until an urgent round has ended, nothing protects its offsets from older ones.
+        let here = Holdings { is_congested: here.is_congested || self.urgent.is_storing(), ..here };
         let first = out.len();
         let outcome = self.periodic.advance(port, here, source, &mut out);
         // An urgent round may have overtaken this one.

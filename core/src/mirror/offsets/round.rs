@@ -131,6 +131,10 @@ impl Round {
         matches!(self.step, Step::Idle)
     }
 
+    pub fn is_storing(&self) -> bool {
+        matches!(self.step, Step::Storing)
+    }
+
     fn lane(&self) -> Lane {
         if self.is_urgent { Lane::FirstOffsets } else { Lane::Offsets }
     }
