@@ -320,10 +320,11 @@ impl Node {
             Frame::Mirror(message) => self.source_port.deliver(from, *message),
             Frame::Hello(hello) if hello.node == from => {
                 // The direct link may have overtaken it, with reports that it would erase. The
-                // same process does not repeat those, and resigns what it no longer leads.
-                let is_known = self.peers.hello(from).is_some_and(|own| own.began == hello.began);
-                if !is_known && !self.peers.is_heard(from) {
-                    self.replicas.leaders.reset(from);
+                // leader repeats those only on a new connection.
+                match self.peers.has_control_connection(&hello) {
+                    _ if self.peers.is_heard(from) => {}
+                    true => self.replicas.leaders.reset_relayed(from),
+                    false => self.replicas.leaders.reset(from),
                 }
                 self.peers.introduced_by_relay(hello);
             }

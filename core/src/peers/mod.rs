@@ -219,6 +219,12 @@ impl Peers {
         accepted.map(|accepted| accepted.last_request = Some(number)).is_some()
     }
 
+    /// Whether a control connection from the process with this hello is accepted, even if silent.
+    pub(crate) fn has_control_connection(&self, hello: &Hello) -> bool {
+        self.hello(hello.node).is_some_and(|known| known.began == hello.began)
+            && self.accepted.values().any(|one| one.from == Some(hello.node) && one.has_words)
+    }
+
     /// What a node has said of itself.
     pub fn hello(&self, node: NodeId) -> Option<&Hello> {
         self.all.get(&node)?.hello.as_ref()

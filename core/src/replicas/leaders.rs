@@ -134,6 +134,15 @@ impl Leaders {
         }
     }
 
+    /// The same for the reports that came only through a relay, perhaps from its previous process.
+    pub fn reset_relayed(&mut self, node: NodeId) {
+        for log in self.unconfirmed.keys() {
+            if let Some(known) = self.logs.get_mut(log).filter(|known| known.leader == Some(node)) {
+                (known.leader, known.version) = (None, 0);
+            }
+        }
+    }
+
     /// Takes a report unless a later one is known. `isr` is empty after a resignation.
     fn record(
         &mut self,
@@ -446,6 +455,17 @@ mod tests {
         };
         assert_eq!(after_rounds(false, None), [Some(node), Some(node)]);
         assert_eq!(after_rounds(true, Some(LogId(2))), [None, Some(node)]);
+    }
+
+    #[test]
+    fn a_relayed_hello_erases_no_direct_report() {
+        let (mut leaders, node, at) = (Leaders::default(), NodeId(0), (2, 1));
+        for log in [LogId(1), LogId(2)] {
+            leaders.record(node, log, at, Some(vec![node]));
+        }
+        leaders.note_relayed(node, LogId(1), at);
+        leaders.reset_relayed(node);
+        assert_eq!([1, 2].map(|log| leaders.logs[&LogId(log)].leader), [None, Some(node)]);
     }
 
     #[test]
