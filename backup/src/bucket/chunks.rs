@@ -9,6 +9,7 @@ use bytes::{Buf, Bytes};
 use sordini_core::chunk::{Block, Footer, Unlisted};
 use sordini_core::metadata::remote::{Chunk, ChunkName};
 use sordini_core::seam::store::StoreError;
+use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
 use std::cell::Cell;
 use std::sync::atomic::Ordering::Relaxed;
@@ -159,7 +160,7 @@ pub(crate) fn read_replacement(
 ) -> Result<Option<Unlisted>> {
     let is_archived = |error: &StoreError| ARCHIVED.iter().any(|code| error.detail.contains(code));
     match read_unlisted(host, key, name) {
-        Err(error) if error.downcast_ref().is_some_and(is_archived) => {
+        Err(error) if mutant!(O47, error.downcast_ref().is_some_and(is_archived), true) => {
             host.warn(&format!("sordini: warning: a possible replacement is skipped: {error:#}"));
             Ok(None)
         }

@@ -1390,6 +1390,11 @@ pub const MUTANTS: &[Mutant] = &[
         change: "a replaced object is deleted without a look at its successors",
         known_from: "Sordini 9c382412",
     },
+    Mutant {
+        id: "O47",
+        change: "a restore skips a replacement that it cannot read",
+        known_from: "Sordini 964c7234",
+    },
 ];
 
 impl Mutant {

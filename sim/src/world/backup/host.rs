@@ -4,7 +4,8 @@
 use super::disk::{Files, read_at};
 use super::holds::Hold;
 use super::stall::Stall;
-use crate::chance::Chance;
+use super::unreadable::Unreadable;
+use crate::chance::{Chance, Entity, Purpose};
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::load::wire;
@@ -66,6 +67,9 @@ pub struct Machine<'a> {
     pub old_cluster: RefCell<Option<World>>,
     /// The share of listings that are falsely empty, in percent.
     pub false_listings: Cell<u64>,
+    pub unreadable: RefCell<Unreadable>,
+    /// Draws that object for each attempt.
+    pub outages: RefCell<Chance>,
     /// How long tools have waited since the world stopped going on with them.
     detached: Cell<Option<Nanos>>,
     /// How far the wall clock is ahead, ms.
@@ -85,6 +89,7 @@ impl<'a> Machine<'a> {
         let ignores_holds = world.scenario.is_drawn && world.seed.is_multiple_of(NO_HOLD_ONE_IN);
         let (deadline, chance) = (Cell::new(world.now + PATIENCE), RefCell::new(chance));
         let store = RefCell::new(world.store.clone());
+        let outages = Chance::of(world.seed, Entity::Fault(u32::MAX), Purpose::Store).into();
         let (world, failure) = (RefCell::new(world), RefCell::default());
         let (kill_after, die_after) = (Cell::default(), Cell::default());
         let (begun, old_cluster, false_listings, detached, ahead_ms, store_failures) =
@@ -99,6 +104,8 @@ impl<'a> Machine<'a> {
             store,
             old_cluster,
             false_listings,
+            unreadable: RefCell::default(),
+            outages,
             detached,
             ahead_ms,
             store_failures,
@@ -330,6 +337,11 @@ impl Host for Machine<'_> {
         self.stall.end();
         if self.files.stat(Path::new("/")).is_err() {
             return error(StoreErrorKind::Unknown, "the tool was killed");
+        }
+        if let StoreRequest::Get { key, .. } = &request
+            && self.unreadable.borrow_mut().refuses(key, self.store.borrow().stored(key).is_some())
+        {
+            return error(StoreErrorKind::Refused, "injected 500 Internal Error");
         }
         let percent = self.false_listings.get();
         if matches!(request, StoreRequest::List { .. }) && percent > 0 && self.odds(percent, 100) {

@@ -1,9 +1,10 @@
 //! Backup, restore and import: the code of the real tools, on a fork of the world.
 //!
 //! The fork begins where the safety phase ends, with its lagging replicas and open transactions.
-//! A tool is killed, loses power or meets an I/O error, and is run again. Its source may be
-//! damaged, and its directories hold foreign files and hard links. A new broker then starts on the
-//! result, and must serve what the ledger and the cluster had when the copy began.
+//! A tool is killed, loses power, or meets an I/O error or an unreadable object, and is run again.
+//! Its source may be damaged, and its directories hold foreign files and hard links. A new broker
+//! then starts on the result, and must serve what the ledger and the cluster had when the copy
+//! began.
 
 mod audit;
 mod bucket;
@@ -14,6 +15,7 @@ mod remedy;
 mod sources;
 mod stall;
 mod takeover;
+mod unreadable;
 
 use super::audit::PATIENCE;
 use super::{Actor, Kind, World};
@@ -40,6 +42,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use takeover::Announced;
+use unreadable::Unreadable;
 
 /// The check of the offsets that a backup reports as deleted during it.
 const OUTRUN: &str = "shortfall_true";
@@ -248,7 +251,7 @@ impl Trial<'_> {
         may_fail: bool,
         tool: &dyn Fn() -> anyhow::Result<()>,
     ) -> Result<Option<(anyhow::Error, bool)>, Failure> {
-        let Machine { files, chance, .. } = &self.machine;
+        let Machine { files, chance, unreadable, outages, .. } = &self.machine;
         let trap = {
             let chance = &mut *chance.borrow_mut();
             let after = *chance.pick(&[
@@ -270,20 +273,24 @@ impl Trial<'_> {
             })
         };
         files.arm(trap);
+        if may_fail && self.faults().is_some() {
+            unreadable.replace(Unreadable::draw(&mut outages.borrow_mut()));
+        }
         self.machine.start_clock();
         let may_die = may_fail && self.machine.odds(1, 4);
         self.machine.die_after.set(may_die.then(|| self.machine.below(20)));
         let error = tool().err();
-        let mishap = files.disarm();
+        let (mishap, unread) = (files.disarm(), unreadable.take().key());
         self.machine.failure.take().map_or(Ok(()), Err)?;
         if mishap == Some(Mishap::PowerLoss) || error.is_none() && self.machine.odds(2, 3) {
             files.crash(&mut chance.borrow_mut());
         }
         self.world(|world| {
             let error = error.as_ref().map(|error| format!("{error:#}"));
+            unread.iter().for_each(|key| tell(world, || format!("a tool cannot read {key}")));
             tell(world, || format!("a tool meets {mishap:?}, and fails with {error:?}"))
         });
-        Ok(error.map(|error| (error, mishap.is_some())))
+        Ok(error.map(|error| (error, mishap.is_some() || unread.is_some())))
     }
 
     /// Takes a few backups into one directory. `promise` becomes that of the last complete one.
