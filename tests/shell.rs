@@ -1,8 +1,8 @@
 //! The program's commands as a shell runs them.
 
 use crate::broker::Broker;
-use crate::process::arm_watchdog;
-use std::io::Write;
+use crate::process::{arm_watchdog, skip};
+use std::io::{Read, Write};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
@@ -45,6 +45,30 @@ impl Shell {
         let broker = self.broker.addr.to_string();
         let words = words.split(' ').filter(|word| !word.is_empty());
         sordini(words.chain(["--broker", &broker]), input)
+    }
+
+    /// Agrees to a command's question on a terminal, after `meanwhile`. It must then fail, and show
+    /// `expected`.
+    #[track_caller]
+    pub fn refused_after(&self, words: &str, meanwhile: impl FnOnce(), expected: &str) {
+        let line = format!("'{}' {words} -b {}", env!("CARGO_BIN_EXE_sordini"), self.broker.addr);
+        let mut command = Command::new("script");
+        command.args(["-qec", &line, "/dev/null"]).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let Ok(mut child) = command.spawn() else {
+            meanwhile();
+            return skip("a terminal needs script(1)");
+        };
+        let (mut screen, mut shown) = (child.stdout.take().expect("piped"), Vec::new());
+        while !shown.ends_with(b"[y/N]") {
+            let mut byte = [0];
+            assert!(screen.read_exact(&mut byte).is_ok(), "no question: {}", text(&shown));
+            shown.extend(byte);
+        }
+        meanwhile();
+        child.stdin.as_mut().expect("piped").write_all(b"y\n").expect("answered");
+        screen.read_to_end(&mut shown).expect("read");
+        let (code, shown) = (child.wait().expect("it ends").code(), text(&shown));
+        assert!(code == Some(1) && shown.contains(expected), "{words}: {shown}");
     }
 }
 

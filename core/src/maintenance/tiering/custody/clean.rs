@@ -1,7 +1,8 @@
 //! `sordini store clean`: deletes the objects that are left over, and only those of its plan.
 //!
 //! The plan first reads their successors. The command refuses while a chunk is lost, and a new
-//! controller would not know of any loss yet.
+//! controller would not know of any loss yet. They are read again after the consent, which may come
+//! long after the plan.
 
 use super::job::Next;
 use super::owner::list;
@@ -14,10 +15,15 @@ use crate::metadata::Metadata;
 use crate::metadata::remote::{CHUNK_PREFIX, CUT_PREFIX, POINT_PREFIX};
 use crate::metadata::remote::{ChunkId, ChunkName, CustodyChange};
 use crate::seam::store::{StoreRequest, StoreResult};
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 
 /// The most objects in one plan.
 const KEYS_MAX: usize = 200_000;
+/// The most objects whose successors are looked up in one turn.
+const KEYS_PER_TURN: usize = 1000;
+
+const CHANGED: &str = "the store has lost an object since the preview, and these may have the only \
+                       copy of its records, so nothing was deleted. See `sordini store status`";
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
@@ -34,6 +40,10 @@ pub(super) struct Clean {
     pub losses: Vec<(Check, Damage)>,
     /// Whether the cluster's newest recovery point is among them.
     lacks_point: bool,
+    /// The keys of the lost successors. Consent covers those that the plan has found.
+    lost: BTreeSet<String>,
+    /// Whether a chunk was lost after the plan.
+    has_new_loss: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -41,7 +51,8 @@ enum Stage {
     #[default]
     New,
     Listing,
-    Planned,
+    /// With the number of keys whose successors were looked up again.
+    Planned(usize),
     Deleting,
 }
 
@@ -55,17 +66,20 @@ impl Clean {
             return self.more += 1;
         }
         self.spared.extend(ChunkName::parse(&key).filter(|id| metadata.fate(id.0, id.1).is_some()));
-        for check in judge.successors(metadata, &key).checks {
+        self.check_successors(metadata, judge, &key);
+        self.keys.push(key);
+    }
+
+    fn check_successors(&mut self, metadata: &Metadata, judge: Judge<'_>, key: &str) {
+        for check in judge.successors(metadata, key).checks {
             match check.object {
                 // The disks have its records, and the next point may replace it during the job.
                 Object::Tail(..) => {}
-                object if judge.losses().has(object) => {
-                    self.lacks_point |= matches!(object, Object::Point(_));
-                }
+                object if self.lost.contains(&object.key()) => {}
+                object if judge.losses().has(object) => self.on_loss(metadata, object),
                 object => _ = self.checks.insert(object.key(), check),
             }
         }
-        self.keys.push(key);
     }
 
     /// A successor was read.
@@ -75,15 +89,29 @@ impl Clean {
             Finding::Intact(_) => {}
             Finding::Suspect(again) | Finding::Unknown(again) => _ = self.checks.insert(key, again),
             Finding::Lost(damage) => {
-                let newest = metadata.kept_cuts().cuts.last().copied().map(Object::Point);
-                self.lacks_point |= newest == Some(check.object);
+                self.on_loss(metadata, check.object);
                 self.losses.push((check, damage));
             }
         }
     }
 
-    pub fn next(&mut self, metadata: &Metadata, job: u64, chunk_bytes_max: u64) -> Next {
-        match self.stage {
+    fn on_loss(&mut self, metadata: &Metadata, object: Object) {
+        self.lacks_point |=
+            metadata.kept_cuts().cuts.last().copied().map(Object::Point) == Some(object);
+        // One that was merged or has expired meanwhile is not needed.
+        let is_needed = matches!(object, Object::Chunk(place, chunk) if is_listed(metadata, (place, chunk.name)));
+        self.has_new_loss |= is_needed && matches!(self.stage, Stage::Planned(_));
+        self.lost.insert(object.key());
+    }
+
+    pub fn next(
+        &mut self,
+        metadata: &Metadata,
+        judge: Judge<'_>,
+        job: u64,
+        chunk_bytes_max: u64,
+    ) -> Result<Next, String> {
+        Ok(match self.stage {
             Stage::New => {
                 self.stage = Stage::Listing;
                 Next::Send(vec![list(CUT_PREFIX, None), list(CHUNK_PREFIX, None)])
@@ -93,19 +121,30 @@ impl Clean {
             }
             Stage::Listing => {
                 // Until it is replaced, only these objects may allow a restore.
-                if self.lacks_point {
+                if std::mem::take(&mut self.lacks_point) {
                     self.more += std::mem::take(&mut self.keys).len() as u64;
                     self.spared.clear();
                 }
-                self.stage = Stage::Planned;
+                self.stage = Stage::Planned(0);
                 Next::Plan(self.plan(metadata, job))
             }
-            Stage::Planned => {
+            Stage::Planned(_) if self.has_new_loss || self.lacks_point => {
+                return Err(CHANGED.into());
+            }
+            Stage::Planned(done) if done < self.keys.len() => {
+                let end = self.keys.len().min(done + KEYS_PER_TURN);
+                let keys = std::mem::take(&mut self.keys);
+                keys[done..end].iter().for_each(|key| self.check_successors(metadata, judge, key));
+                (self.keys, self.stage) = (keys, Stage::Planned(end));
+                Next::Send(Vec::new())
+            }
+            Stage::Planned(_) if !self.checks.is_empty() => {
+                Next::Send(next_reads(self.checks.values(), chunk_bytes_max))
+            }
+            Stage::Planned(_) => {
                 self.stage = Stage::Deleting;
                 // A skip may have listed some again since the plan.
-                let is_listed = |(place, name): ChunkId| {
-                    metadata.manifest(place).and_then(|m| m.object(name)).is_some()
-                };
+                let is_listed = |id| is_listed(metadata, id);
                 self.keys.retain(|key| !ChunkName::parse(key).is_some_and(is_listed));
                 // Recovery points sort before the objects that they name.
                 self.keys.sort_unstable();
@@ -119,7 +158,7 @@ impl Clean {
                     false => Next::Propose(vec![CustodyChange::Deleted { chunks }]),
                 }
             }
-        }
+        })
     }
 
     fn plan(&self, metadata: &Metadata, job: u64) -> StoreReply {
@@ -137,4 +176,8 @@ impl Clean {
         });
         StoreReply::Clean { job, points, tails, chunks: chunks.collect(), more: self.more }
     }
+}
+
+fn is_listed(metadata: &Metadata, (place, name): ChunkId) -> bool {
+    metadata.manifest(place).and_then(|manifest| manifest.object(name)).is_some()
 }

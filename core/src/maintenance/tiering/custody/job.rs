@@ -105,12 +105,12 @@ impl Job {
             return false;
         }
         (self.awaited, self.due) = (None, now);
-        let next = match &mut self.task {
-            Task::Clean(_) if judge.is_none() => Err("the controller has lost the store".into()),
+        let next = match (&mut self.task, judge) {
+            (Task::Clean(_), None) => Err("the controller has lost the store".into()),
             _ if !self.queue.is_empty() => Ok(Next::Send(Vec::new())),
-            Task::Move(task) => task.next(&replicas.metadata, self.id),
-            Task::Clean(task) => {
-                Ok(task.next(&replicas.metadata, self.id, cx.local.limits.chunk_bytes_max))
+            (Task::Move(task), _) => task.next(&replicas.metadata, self.id),
+            (Task::Clean(task), Some(judge)) => {
+                task.next(&replicas.metadata, judge, self.id, cx.local.limits.chunk_bytes_max)
             }
         };
         match next {

@@ -7,6 +7,8 @@
 //!
 //! A missing chunk stays listed if older chunks have some of its records, as the parts of a merge
 //! do. It is then an ordinary loss, which the controller rebuilds or `sordini store skip` patches.
+//!
+//! The plan is made again after the consent, since another cluster may have claimed the store by then.
 
 use super::job::Next;
 use super::owner::{get, is_later, is_sordinis, list};
@@ -56,6 +58,17 @@ pub(super) struct Move {
     missing: Vec<(PartitionId, ChunkRange)>,
     /// What the manifests must still give up, last first.
     losses: Vec<CustodyChange>,
+    /// While the plan is made again.
+    consent: Option<Consent>,
+}
+
+/// The plan that the operator has accepted.
+#[derive(Clone, Debug)]
+struct Consent {
+    claim: Owner,
+    missing: Vec<(PartitionId, ChunkRange)>,
+    /// The first offset on each leader's disk.
+    starts: BTreeMap<(String, i32), u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -139,8 +152,25 @@ impl Move {
         {
             return Err("chunks were uploaded since the preview; run the command again".into());
         }
-        let starts: BTreeMap<(String, i32), u64> =
+        let starts =
             local_starts.into_iter().map(|(topic, index, start)| ((topic, index), start)).collect();
+        let consent =
+            Consent { claim: self.claim, missing: std::mem::take(&mut self.missing), starts };
+        *self = Move::new(metadata.store_owner().unwrap_or_default(), self.url);
+        self.consent = Some(consent);
+        Ok(())
+    }
+
+    /// Takes the second plan, unless it gives up more than the first.
+    fn accept(&mut self, metadata: &Metadata, consent: Consent) -> Result<(), String> {
+        let Consent { claim, missing: shown, starts } = consent;
+        let is_shown = |(place, range): &(PartitionId, ChunkRange)| {
+            let after = shown.partition_point(|(at, old)| (at, old.from) <= (place, range.from));
+            shown[..after].last().is_some_and(|(at, old)| at == place && range.to <= old.to)
+        };
+        if claim != self.claim || !self.missing.iter().all(is_shown) {
+            return Err("the store has changed since the preview; run the command again".into());
+        }
         for (place, range) in std::mem::take(&mut self.missing).into_iter().rev() {
             let Some(manifest) = metadata.manifest(place) else { continue };
             // A leader that returns may have all of them.
@@ -162,7 +192,12 @@ impl Move {
                 (Stage::Listing, Next::Send(all.into()))
             }
             Stage::Listing => (Stage::Reading, Next::Send(self.reads(metadata))),
-            Stage::Reading => (Stage::Committing, Next::Plan(self.plan(metadata, job)?)),
+            Stage::Reading => {
+                let plan = self.plan(metadata, job)?;
+                let Some(consent) = self.consent.take() else { return Ok(Next::Plan(plan)) };
+                self.accept(metadata, consent)?;
+                (Stage::Committing, Next::Send(Vec::new()))
+            }
             Stage::Committing => {
                 let changes = self.changes(metadata)?;
                 if !changes.is_empty() {
@@ -188,10 +223,7 @@ impl Move {
 
     /// No listing proves that an object is absent.
     fn reads(&mut self, metadata: &Metadata) -> Vec<StoreRequest> {
-        let (own, listed) = (self.claim.number, self.highest.1.unwrap_or(1));
-        let numbers = BTreeSet::from([1, own, own + 1, listed, self.highest.0 + 1]);
-        let mut reads: Vec<_> = numbers.into_iter().map(|n| get(&Owner::key(n))).collect();
-        reads.push(get(Heartbeat::KEY));
+        let mut reads = vec![get(Heartbeat::KEY)];
         let point = metadata.kept_cuts().cuts.last().map(|cut| cut.id.key());
         reads.extend(point.map(|key| StoreRequest::Get { key, at: 0, len: CutHeader::BYTES }));
         for (place, manifest) in metadata.manifests() {
@@ -203,6 +235,10 @@ impl Move {
                 len: 1,
             }));
         }
+        // Last, so that the claims are current when the new one is written.
+        let (own, listed) = (self.claim.number, self.highest.1.unwrap_or(1));
+        let numbers = BTreeSet::from([1, own, own + 1, listed, self.highest.0 + 1]);
+        reads.extend(numbers.into_iter().map(|n| get(&Owner::key(n))));
         reads
     }
 
