@@ -4,7 +4,7 @@ use super::job::{POLL_INTERVAL, Session};
 use super::survey;
 use crate::confirm::Confirm;
 use crate::connect::BrokerArg;
-use crate::output::{count, table};
+use crate::output::{count, table, warn};
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use serde_json::{Value, json};
@@ -71,6 +71,9 @@ pub fn run(args: &MoveArgs) -> Result<()> {
     if !warning.is_empty() {
         eprintln!("sordini: warning: {warning}");
     }
+    if lost > 0 {
+        warn_of_stopped_nodes(&mut session)?;
+    }
     let plan = json!({
         "needed": true, "chunks": chunks, "lost_offsets": lost, "warning": warning,
         "keeps_recovery_points": keeps_points,
@@ -95,7 +98,18 @@ pub fn run(args: &MoveArgs) -> Result<()> {
     session.finish(plan, outcome, "the cluster now owns this store")
 }
 
-/// A node that does not own its store deletes no segment, so these do not advance meanwhile.
+/// A follower that returns trims its log to its leader's local start, whatever the store has.
+fn warn_of_stopped_nodes(session: &mut Session) -> Result<()> {
+    for node in session.cluster.with_retries(session.timeout, survey::take)?.down {
+        warn(&format!(
+            "node {node} is down. It may still have some of these records, but deletes them when it starts: copy \
+             its data directory first, and read that with `sordini restore`"
+        ));
+    }
+    Ok(())
+}
+
+/// A leader that does not own its store deletes no segment, so these do not advance meanwhile.
 pub(super) fn local_starts(cluster: &mut Cluster, missing: &[ChunkRange]) -> Result<Starts> {
     let places: BTreeSet<(&str, i32)> = missing.iter().map(|r| (&*r.topic, r.partition)).collect();
     let names: BTreeSet<Str> = places.iter().map(|(topic, _)| Str::from(*topic)).collect();

@@ -98,6 +98,11 @@ pub fn run(args: &SkipArgs) -> Result<()> {
              nothing was changed. If it does not, its log says why"
         );
         ensure!(
+            !starts.is_empty() || args.force,
+            "the partition has no leader, and a replica may still have these records, so nothing \
+             was changed. Start its nodes, or give the records up with --force"
+        );
+        ensure!(
             is_lost || args.force,
             "the controller has not found this chunk missing or corrupt, so nothing was changed. \
              Check `sordini store status` for an outage. --force gives up the whole chunk, even if \

@@ -1,12 +1,14 @@
 //! Upkeep keeps the last readable copy of a record, and finds it under any name.
 
-use super::{assert_fails, copy, offload_all, upload_and_keep, upload_singly};
+use super::{assert_fails, await_states, copy, offload_all, upload_and_keep, upload_singly};
 use super::{files, start, url};
 use crate::members::lines;
 use crate::process::until;
 use crate::secured_cluster::SecuredCluster;
 use crate::shell::{Shell, scratch, sordini, text};
-use crate::tiers::{CONSUME, CREATE, PRODUCE, await_offload, options, records};
+use crate::tiers::{
+    CONSUME, CREATE, DESCRIBE, PRODUCE, await_offload, options, partition, records,
+};
 use sordini_client::time::{now_ms, rfc3339};
 use sordini_core::metadata::remote::Heartbeat;
 use std::fs;
@@ -212,6 +214,62 @@ fn a_cleanup_finds_a_loss_that_the_controller_does_not_know_yet() {
     // No second round of the scrub comes.
     let shell = start(&new, &url(&store), &["--set=remote.log.manager.task.interval.ms=3600000"]);
     until("a plan", || shell.ok("store clean --dry-run").contains("their tails"));
-    fs::remove_file(&chunks(&store)[0]).expect("removed");
+    let (chunk, aside) = (chunks(&store).remove(0), dir.path().join("chunk"));
+    fs::rename(&chunk, &aside).expect("removed");
     assert_fails(shell.run("store clean --yes", ""), "may have their only copy");
+    shell.broker.stop();
+
+    fs::rename(&aside, &chunk).expect("put back");
+    let shell = start(&new, &url(&store), &["--set=remote.log.manager.task.interval.ms=3600000"]);
+    until("a plan", || shell.ok("store clean --dry-run").contains("their tails"));
+    let tails = files(&store.join("cuts/topics"));
+    assert!(!tails.is_empty());
+    shell.refused_after("store clean", || fs::remove_file(&chunk).expect("removed"), "only copy");
+    assert!(tails.iter().all(|tail| tail.exists()));
+}
+
+#[test]
+fn a_move_takes_no_store_that_another_cluster_has_claimed_during_its_question() {
+    let dir = scratch();
+    let [data, other, old, new] = ["a", "b", "old", "new"].map(|name| dir.path().join(name));
+    quiet_topic(&data, &old, &[]).broker.stop();
+    // No periodic check notices the other cluster in time.
+    let shell = start(&data, &url(&new), &["--set=remote.log.manager.task.interval.ms=3600000"]);
+    await_states(|words| shell.ok(words), &["empty"]);
+    let claim = || quiet_topic(&other, &new, &[]).broker.stop();
+    shell.refused_after("store move --accept-data-loss", claim, "belongs to another cluster");
+    assert_eq!(files(&new.join("owner")).len(), 1);
+}
+
+#[test]
+fn a_move_gives_up_no_chunk_that_was_lost_during_its_question() {
+    let dir = scratch();
+    let [data, store] = ["data", "store"].map(|name| dir.path().join(name));
+    quiet_topic(&data, &store, &[]).broker.stop();
+    fs::remove_dir_all(store.join("owner")).expect("removed");
+    let shell = start(&data, &url(&store), &[]);
+    await_states(|words| shell.ok(words), &["unclaimed"]);
+    let lose = || fs::remove_file(&chunks(&store)[1]).expect("removed");
+    shell.refused_after("store move", lose, "has changed since the preview");
+    assert_fails(shell.run("store move --yes", ""), "1 offset would be lost");
+}
+
+#[test]
+fn a_skip_does_not_take_a_missing_leader_for_one_without_the_records() {
+    let store = scratch();
+    let mut cluster = SecuredCluster::found(|_, _| options(&url(store.path())));
+    cluster.ok(1, &format!("{CREATE} --replicas 1"), "");
+    cluster.ok(1, "topic alter history --unset local.retention.ms", "");
+    cluster.ok(1, PRODUCE, &records(0..250));
+    let described = || partition(&cluster.ok(1, DESCRIBE, ""));
+    until("a segment is uploaded", || described()["last_tiered_offset"].as_i64() >= Some(0));
+    let leader = described()["leader"].as_u64().expect("a node") as usize;
+    cluster.kill(leader);
+    fs::remove_file(&chunks(store.path())[0]).expect("removed");
+    until("the skip is refused for that", || {
+        let out =
+            cluster.run(leader % 3 + 1, "store skip history --offset 0 --yes --timeout 2", "");
+        assert!(!out.status.success(), "{}", text(&out.stdout));
+        text(&out.stderr).contains("the partition has no leader")
+    });
 }
