@@ -18,6 +18,7 @@ use sordini_wire::message::create_acls::{AclCreation, CreateAclsRequest};
 use sordini_wire::message::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use sordini_wire::message::describe_acls::DescribeAclsRequest;
 use sordini_wire::primitive::Str;
+use std::collections::BTreeSet;
 
 /// In the numbers of a filter: whatever there is.
 const WHATEVER: i8 = 1;
@@ -413,8 +414,11 @@ impl DeleteArgs {
         if is_dry_run && self.json {
             print(&deletion_json(&entries, false))?;
         }
-        self.confirm
-            .to(&format!("delete {} too, which can give access", count(denying, "deny ACL")))
+        let action = format!("delete {} too, which can give access", count(denying, "deny ACL"));
+        let shown = BTreeSet::from_iter(entries.iter().map(Acl::of));
+        self.confirm.to_shown(&action, || {
+            Ok(self.matching(cluster)?.iter().all(|entry| shown.contains(&Acl::of(entry))))
+        })
     }
 }
 

@@ -121,6 +121,20 @@ impl Confirm {
         ask(action)?;
         Ok(true)
     }
+
+    /// The same, and an error unless `is_unchanged` finds after the question that the preview holds.
+    pub fn to_shown(
+        &self,
+        action: &str,
+        is_unchanged: impl FnOnce() -> Result<bool>,
+    ) -> Result<bool> {
+        let is_confirmed = self.to(action)?;
+        ensure!(
+            !is_confirmed || self.yes || is_unchanged()?,
+            "what was shown no longer holds, so nothing was changed; run the command again"
+        );
+        Ok(is_confirmed)
+    }
 }
 
 /// Warns of a `risk`, and asks only on a terminal, since scripts rely on this change being made.

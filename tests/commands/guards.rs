@@ -76,6 +76,27 @@ fn a_transaction_that_acls_hide_is_not_taken_for_a_hanging_one() {
 }
 
 #[test]
+fn consent_covers_only_what_was_shown() {
+    const CHANGED: &str = "what was shown no longer holds";
+    let dir = scratch();
+    let shell = Shell { broker: Broker::start(dir.path(), &ACLS) };
+    shell.ok("acl add bob read --topic public --deny");
+    let deny = || _ = shell.ok("acl add bob read --topic secret --deny");
+    shell.refused_after("acl delete bob", deny, CHANGED);
+    assert!(shell.ok("acl list").contains("secret"));
+
+    shell.fed("produce t", "a\nb\n");
+    let commit = |offset| _ = shell.ok(&format!("group reset g --topic t --to {offset} --execute"));
+    commit(1);
+    shell.refused_after("group delete-offsets g --topic t", || commit(2), CHANGED);
+
+    let open = || open_transaction(&mut connect(&shell), "payments", "t", 0);
+    open();
+    shell.refused_after("transaction abort payments", open, CHANGED);
+    assert!(shell.ok("transaction list --open").contains("payments"));
+}
+
+#[test]
 fn the_environment_neither_completes_a_profile_nor_overrides_it_silently() {
     let dir = scratch();
     let home = dir.path();

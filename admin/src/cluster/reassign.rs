@@ -120,7 +120,14 @@ pub fn run(command: ReassignmentCommand) -> Result<()> {
             rows.retain(|row| topics.is_empty() || selects(&topics, &place(row).0, place(row).1));
             listing(json, &COLUMNS, &rows)?;
             let what = count(rows.len() as u64, "reassignment");
-            if rows.is_empty() || confirm.to(&format!("cancel {what}"))? {
+            // A partition's next reassignment was not shown.
+            let is_unchanged = || {
+                let target = |row: &Value| (place(row), COLUMNS.map(|key| row[key].clone()));
+                let shown = BTreeMap::from_iter(rows.iter().map(target));
+                let mut now = list(&mut cluster, broker.timeout())?.into_iter().map(|r| target(&r));
+                Ok(now.all(|(place, new)| shown.get(&place).is_none_or(|old| *old == new)))
+            };
+            if rows.is_empty() || confirm.to_shown(&format!("cancel {what}"), is_unchanged)? {
                 let mut targets = Vec::from_iter(rows.iter().map(|row| (place(row), None)));
                 targets.sort();
                 resize::reassign(&mut cluster, broker.timeout(), &targets)?;

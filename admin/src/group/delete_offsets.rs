@@ -8,7 +8,9 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use serde_json::json;
 use sordini_client::admin::groups::{self, SHARE};
-use sordini_client::{Connection, Str, TopicPartition, check_code, group_offsets, share_offsets};
+use sordini_client::{
+    Cluster, Connection, Str, TopicPartition, check_code, group_offsets, share_offsets,
+};
 use sordini_wire::message::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
@@ -45,17 +47,7 @@ pub fn run(args: &DeleteOffsetsArgs) -> Result<()> {
     let name = Str::from(args.name.as_str());
     let group = groups::describe(cluster, [name.clone()].into(), wait)?.remove(&name);
     let is_share = group.expect("it was asked for")?.kind == SHARE;
-    let mut offsets: Vec<(TopicPartition, Option<i64>)> = if is_share {
-        let is_whole = args.topics.iter().all(|(_, some)| some.is_empty());
-        ensure!(is_whole, "a share group forgets only whole topics; omit the partitions");
-        let all = share_offsets::of_group(cluster, &name, wait)?.into_iter();
-        all.map(|(partition, progress)| (partition, progress.start)).collect()
-    } else {
-        let all = group_offsets::committed(cluster, [name.clone()].into(), wait)?.remove(&name);
-        let all = all.expect("it was asked for")?.into_iter();
-        all.map(|(partition, committed)| (partition, Some(committed.offset))).collect()
-    };
-    offsets.retain(|((topic, index), _)| selects(&args.topics, topic, *index));
+    let offsets = read(cluster, args, is_share)?;
     for one in args.topics.chunks(1) {
         let has_offset = offsets.iter().any(|((topic, index), _)| selects(one, topic, *index));
         let (group, topic) = (visible(&name), visible(&one[0].0));
@@ -66,7 +58,8 @@ pub fn run(args: &DeleteOffsetsArgs) -> Result<()> {
     });
     listing(args.json, &["topic", "partition", "offset"], &Vec::from_iter(rows))?;
     let what = format!("{} of {}", count(offsets.len() as u64, "offset"), visible(&name));
-    if !args.confirm.to(&format!("delete {what}"))? {
+    let is_unchanged = || Ok(read(cluster, args, is_share)? == offsets);
+    if !args.confirm.to_shown(&format!("delete {what}"), is_unchanged)? {
         return Ok(());
     }
     let topics = offsets.chunk_by(|a, b| a.0.0 == b.0.0).map(|same| {
@@ -89,6 +82,27 @@ pub fn run(args: &DeleteOffsetsArgs) -> Result<()> {
     }
     eprintln!("deleted {what}");
     Ok(())
+}
+
+/// The group's offsets in the selected partitions.
+fn read(
+    cluster: &mut Cluster,
+    args: &DeleteOffsetsArgs,
+    is_share: bool,
+) -> Result<Vec<(TopicPartition, Option<i64>)>> {
+    let (name, wait) = (Str::from(args.name.as_str()), args.broker.timeout());
+    let mut offsets: Vec<(TopicPartition, Option<i64>)> = if is_share {
+        let is_whole = args.topics.iter().all(|(_, some)| some.is_empty());
+        ensure!(is_whole, "a share group forgets only whole topics; omit the partitions");
+        let all = share_offsets::of_group(cluster, &name, wait)?.into_iter();
+        all.map(|(partition, progress)| (partition, progress.start)).collect()
+    } else {
+        let all = group_offsets::committed(cluster, [name.clone()].into(), wait)?.remove(&name);
+        let all = all.expect("it was asked for")?.into_iter();
+        all.map(|(partition, committed)| (partition, Some(committed.offset))).collect()
+    };
+    offsets.retain(|((topic, index), _)| selects(&args.topics, topic, *index));
+    Ok(offsets)
 }
 
 fn delete(coordinator: &mut Connection, request: &OffsetDeleteRequest) -> Result<()> {

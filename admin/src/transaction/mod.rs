@@ -212,12 +212,16 @@ fn row(state: &TransactionState) -> Value {
 /// Has the coordinator abort, as it does when a producer restarts.
 fn fence(args: &AbortArgs, id: &str) -> Result<()> {
     let (cluster, wait) = (&mut args.broker.connect()?, args.broker.timeout());
-    let state = describe(cluster, [id.into()].into(), wait)?.into_values().next();
-    let state = state.context("the response omits the transactional ID")??;
+    let mut read = || {
+        let state = describe(cluster, [id.into()].into(), wait)?.into_values().next();
+        state.context("the response omits the transactional ID")?
+    };
+    let state = read()?;
     listing(args.json, &COLUMNS, &[row(&state)])?;
     let (id, name) = (visible(id), &state.transaction_state);
     ensure!(*name == "Ongoing", "{id} has no undecided transaction: its state is {name}");
-    if args.confirm.to(&format!("abort the transaction of {id}, and fence its producer"))? {
+    let action = format!("abort the transaction of {id}, and fence its producer");
+    if args.confirm.to_shown(&action, || Ok(row(&read()?) == row(&state)))? {
         let timeout = Duration::from_millis(state.transaction_timeout_ms.max(1) as u64);
         cluster.with_retries(wait, |c| Transaction::begin(c, &state.transactional_id, timeout))?;
         eprintln!("fenced {id}; its transaction is aborted, unless it had just committed");
