@@ -668,6 +668,26 @@ impl Found {
 }
 
 #[cfg(test)]
+impl Round {
+    /// A round that has read `offset` in the first partition of `topic` for each group.
+    pub(super) fn storing(
+        (began, is_urgent): (Mono, bool),
+        topic: &crate::metadata::Topic,
+        groups: &[Str],
+        offset: i64,
+    ) -> Round {
+        let mut round = Round::default();
+        round.begin(began, is_urgent, Step::Storing);
+        let (topic, log, metadata) = (topic.id, topic.partitions[0].log, Str::EMPTY);
+        let position = Position { topic, partition: 0, log, offset, metadata, may_be_held: false };
+        let found = |group| Found { positions: vec![position.clone()], ..Found::new(group, false) };
+        round.found = groups.iter().map(found).collect();
+        round.ends.insert(log, (u64::MAX >> 1, true));
+        round
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
     use crate::mirror::fixture::port_at;

@@ -5,7 +5,7 @@ use crate::base::mirror::Severity;
 use crate::base::store_status::Tagged;
 use crate::group::copied::Kept;
 use crate::metadata::OFFSETS_TOPIC;
-use crate::mirror::fixture::{NAME, port_at};
+use crate::mirror::fixture::{NAME, metadata, port_at, source};
 use crate::mirror::view::View;
 use sordini_wire::message::list_groups::ListGroupsResponse;
 use sordini_wire::message::metadata::{
@@ -32,6 +32,37 @@ fn a_group_gets_fresh_offsets_or_waits_or_is_named() {
         let waits = copier.awaits(port, NAME, demand);
         assert_eq!((waits, copier.report(port.now()).not_copied.len()), expected, "{row:?}");
     }
+}
+
+#[test]
+fn a_periodic_round_does_not_overwrite_the_offsets_of_a_later_urgent_one() {
+    let metadata = metadata(&[("t", Phase::Mirroring)]);
+    let topic = metadata.topic("t").expect("a topic");
+    // The urgent round needs several turns for them.
+    let groups = Vec::from_iter((0..450).map(|n| Str::from(&*format!("g{n}"))));
+    let mut copier = OffsetCopier {
+        periodic: Round::storing((Mono(0), false), topic, &groups, 5),
+        running: Some(Covered { began: Mono(0), from: Offset(0), coordinators: vec![0] }),
+        urgent: Round::storing((Mono(1), true), topic, &groups, 9),
+        wants: groups.iter().map(|group| (group.clone(), Want::default())).collect(),
+        ..Default::default()
+    };
+    let here = Holdings {
+        metadata: &metadata,
+        has_room: true,
+        is_congested: false,
+        leader_of: &|_| None,
+        coordinators: &|| vec![0],
+        groups_of: &|_| Vec::new(),
+        copies_of: &|_| Vec::new(),
+    };
+    let mut stored = BTreeMap::new();
+    while copier.running.is_some() {
+        for one in copier.advance(&mut port_at(1000), here, &source()) {
+            stored.insert(one.group, one.offsets[0].commit.offset);
+        }
+    }
+    assert_eq!(Vec::from_iter(stored.values().copied()), [9; 450]);
 }
 
 #[test]
