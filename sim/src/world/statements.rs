@@ -243,7 +243,11 @@ impl World {
             Some("corrupt_records") => !self.has_cause(None, Action::Trim),
             _ => false,
         };
-        let is_wrong = items(&exit.json()["findings"]).iter().any(is_invented);
+        let status = exit.json();
+        let Some(findings) = status["findings"].as_array() else {
+            return Ok(Some(format!("there is no report: {}", describe(STATUS, &exit))));
+        };
+        let is_wrong = findings.iter().any(is_invented);
         Ok(is_wrong.then(|| format!("no fault has done such damage: {}", describe(STATUS, &exit))))
     }
 
