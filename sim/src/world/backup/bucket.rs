@@ -133,7 +133,13 @@ impl Trial<'_> {
         machine.false_listings.set(0);
         machine.start_clock();
         let target = Target { data: "/second".into(), skip_damaged: true, ..super::target() };
-        let plan = Plan::from_store(machine, Some(cut.header.taken_ms), &target, Access::ReadOnly);
+        let plan =
+            || Plan::from_store(machine, Some(cut.header.taken_ms), &target, Access::ReadOnly);
+        machine.spoil_an_object();
+        let plan = match (plan(), machine.unreadable.take().key()) {
+            (Err(_), Some(_)) => plan(),
+            (planned, _) => planned,
+        };
         machine.store.replace(first.clone());
         let plan = plan.map_err(|error| failure(format!("a second restore fails: {error:#}")))?;
         let metadata = successor.nodes[0].shard.node().metadata();

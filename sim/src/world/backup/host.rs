@@ -69,7 +69,7 @@ pub struct Machine<'a> {
     pub false_listings: Cell<u64>,
     pub unreadable: RefCell<Unreadable>,
     /// Draws that object for each attempt.
-    pub outages: RefCell<Chance>,
+    outages: RefCell<Chance>,
     /// How long tools have waited since the world stopped going on with them.
     detached: Cell<Option<Nanos>>,
     /// How far the wall clock is ahead, ms.
@@ -123,6 +123,11 @@ impl<'a> Machine<'a> {
 
     pub fn below(&self, bound: u64) -> u64 {
         self.chance.borrow_mut().below(bound)
+    }
+
+    /// The next attempt may find one object unreadable.
+    pub fn spoil_an_object(&self) {
+        self.unreadable.replace(Unreadable::draw(&mut self.outages.borrow_mut()));
     }
 
     /// The load has outrun a backup. The operator stops the writers, and begins again.
@@ -182,7 +187,7 @@ impl<'a> Machine<'a> {
         // If writers are faster than the copy, each pass then takes longer than the one before.
         let took = end.saturating_sub(self.begun.get().0);
         if took > LOADED_MAX && self.may_lack_hold(world)
-            || took > PATIENCE / 2 && may_outrun_checkpoints(world)
+            || took > PATIENCE / 2 && world.scenario.tool == Some(Tool::BackupData)
         {
             world.clients.iter_mut().for_each(|client| client.making = false);
         }
@@ -338,8 +343,9 @@ impl Host for Machine<'_> {
         if self.files.stat(Path::new("/")).is_err() {
             return error(StoreErrorKind::Unknown, "the tool was killed");
         }
+        let has = |key: &str| self.store.borrow().bucket.objects.contains_key(key);
         if let StoreRequest::Get { key, .. } = &request
-            && self.unreadable.borrow_mut().refuses(key, self.store.borrow().stored(key).is_some())
+            && self.unreadable.borrow_mut().refuses(key, has(key))
         {
             return error(StoreErrorKind::Refused, "injected 500 Internal Error");
         }
@@ -445,7 +451,10 @@ impl Disk for Machine<'_> {
         // The backup is on a network file system, while the broker goes on.
         let scenario = std::sync::Arc::clone(&self.world.borrow().scenario);
         if scenario.tool == Some(Tool::BackupData) && to.to_string_lossy().ends_with(".index") {
-            self.pass(TRIPS_PER_FILE * scenario.pace.net);
+            let time = TRIPS_PER_FILE * scenario.pace.net;
+            // That is no waiting, and the tool limits its passes itself.
+            self.deadline.update(|deadline| deadline + time);
+            self.pass(time);
         }
         self.files.rename(from, to)?;
         if scenario.tool == Some(Tool::BackupData)

@@ -42,7 +42,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use takeover::Announced;
-use unreadable::Unreadable;
 
 /// The check of the offsets that a backup reports as deleted during it.
 const OUTRUN: &str = "shortfall_true";
@@ -251,7 +250,7 @@ impl Trial<'_> {
         may_fail: bool,
         tool: &dyn Fn() -> anyhow::Result<()>,
     ) -> Result<Option<(anyhow::Error, bool)>, Failure> {
-        let Machine { files, chance, unreadable, outages, .. } = &self.machine;
+        let Machine { files, chance, unreadable, .. } = &self.machine;
         let trap = {
             let chance = &mut *chance.borrow_mut();
             let after = *chance.pick(&[
@@ -274,7 +273,7 @@ impl Trial<'_> {
         };
         files.arm(trap);
         if may_fail && self.faults().is_some() {
-            unreadable.replace(Unreadable::draw(&mut outages.borrow_mut()));
+            self.machine.spoil_an_object();
         }
         self.machine.start_clock();
         let may_die = may_fail && self.machine.odds(1, 4);
