@@ -135,7 +135,7 @@ fn a_secured_cluster_moves_to_an_emptied_store_with_a_node_down() {
         text(&cluster.run(1, "store move --yes", "").stderr).contains("20 offsets would be lost")
     });
     assert_fails(cluster.run(1, "store move --accept-data-loss", ""), "add --yes");
-    assert_fails(cluster.run(1, "store move --dry-run", ""), "node 3 is down. It may still have");
+    assert_fails(cluster.run(1, "store move --dry-run", ""), "node 3 does not respond. It may");
     assert!(files(store.path()).is_empty());
     let moved = ok("store move --accept-data-loss --yes");
     assert!(moved.contains("0 to 19") && moved.contains("now owns"), "{moved}");

@@ -65,7 +65,8 @@ pub fn run(args: &MoveArgs) -> Result<()> {
         return session.finish(json!({ "needed": false }), Ok(false), "");
     };
     let starts = session.cluster.with_retries(session.timeout, |c| local_starts(c, &missing))?;
-    let missing: Vec<Missing> = missing.into_iter().map(|range| place(range, &starts)).collect();
+    let ranges = missing;
+    let missing = Vec::from_iter(ranges.iter().map(|range| place(range.clone(), &starts)));
     let lost: u64 = missing.iter().map(|one| one.resume - one.range.from).sum();
     session.say(&preview(chunks, &missing, keeps_points, !warning.is_empty()))?;
     if !warning.is_empty() {
@@ -87,7 +88,13 @@ pub fn run(args: &MoveArgs) -> Result<()> {
              into this store, or give them up with --accept-data-loss"
         );
         let action = if lost == 0 { String::new() } else { format!(" and give up {lost_text}") };
-        if !args.confirm.to(&format!("claim this store{action}"))? {
+        // A new leader's disk may begin later.
+        let is_unchanged = || {
+            let now =
+                session.cluster.with_retries(session.timeout, |c| local_starts(c, &ranges))?;
+            Ok(missing.iter().all(|one| place(one.range.clone(), &now).resume <= one.resume))
+        };
+        if !args.confirm.to_shown(&format!("claim this store{action}"), is_unchanged)? {
             return Ok(false);
         }
         let local_starts = starts.iter().map(|((t, p), start)| (t.clone(), *p, *start)).collect();
@@ -100,10 +107,11 @@ pub fn run(args: &MoveArgs) -> Result<()> {
 
 /// A follower that returns trims its log to its leader's local start, whatever the store has.
 fn warn_of_stopped_nodes(session: &mut Session) -> Result<()> {
-    for node in session.cluster.with_retries(session.timeout, survey::take)?.down {
+    let survey = session.cluster.with_retries(session.timeout, survey::take)?;
+    for node in survey.down.iter().chain(survey.failures.iter().map(|(node, _)| node)) {
         warn(&format!(
-            "node {node} is down. It may still have some of these records, but deletes them when it starts: copy \
-             its data directory first, and read that with `sordini restore`"
+            "node {node} does not respond. It may still have some of these records, and delete \
+             them when it starts: copy its data directory first. `sordini restore` reads such a copy"
         ));
     }
     Ok(())

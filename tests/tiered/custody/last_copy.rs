@@ -224,7 +224,11 @@ fn a_cleanup_finds_a_loss_that_the_controller_does_not_know_yet() {
     until("a plan", || shell.ok("store clean --dry-run").contains("their tails"));
     let tails = files(&store.join("cuts/topics"));
     assert!(!tails.is_empty());
-    shell.refused_after("store clean", || fs::remove_file(&chunk).expect("removed"), "only copy");
+    shell.refused_after(
+        "store clean",
+        || fs::remove_file(&chunk).expect("removed"),
+        "since the preview",
+    );
     assert!(tails.iter().all(|tail| tail.exists()));
 }
 
@@ -233,7 +237,7 @@ fn a_move_takes_no_store_that_another_cluster_has_claimed_during_its_question() 
     let dir = scratch();
     let [data, other, old, new] = ["a", "b", "old", "new"].map(|name| dir.path().join(name));
     quiet_topic(&data, &old, &[]).broker.stop();
-    // No periodic check notices the other cluster in time.
+    // Only every 30 s would a periodic check notice the other cluster.
     let shell = start(&data, &url(&new), &["--set=remote.log.manager.task.interval.ms=3600000"]);
     await_states(|words| shell.ok(words), &["empty"]);
     let claim = || quiet_topic(&other, &new, &[]).broker.stop();

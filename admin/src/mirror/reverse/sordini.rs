@@ -53,12 +53,17 @@ pub fn run(pair: &mut Pair, args: &ReverseArgs, stopped: &[TopicStatus]) -> Resu
     ensure!(!stopped.is_empty(), no_match(&pair.mirror.name));
     let theirs = pair.there.overview()?;
     let back = Back::new(pair, args, &theirs)?;
-    let mut plan = make_plan(pair, stopped, &theirs)?;
+    let (mut plan, mut has_begun) = (make_plan(pair, stopped, &theirs)?, false);
     loop {
         args.say(&(explain(&plan) + &back.text))?;
         let number = count(plan.len() as u64, "topic");
-        if !args.confirm.to(&format!("have the old cluster mirror {number}"))? {
-            return args.finish(as_json(&plan), None);
+        match args.confirm.to(&format!("have the old cluster mirror {number}")) {
+            Ok(true) => has_begun = true,
+            Ok(false) => return args.finish(as_json(&plan), None),
+            Err(_) if has_begun => {
+                return Err(back.unfinished(&anyhow!("the new plan is declined")));
+            }
+            Err(error) => return Err(error),
         }
         back.connect(pair)?;
         let live = plan.iter().filter(|(_, a)| matches!(a, Action::Adopt | Action::Replace(..)));

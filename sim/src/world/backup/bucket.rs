@@ -138,6 +138,12 @@ impl Trial<'_> {
         machine.spoil_an_object();
         let plan = match (plan(), machine.unreadable.take().key()) {
             (Err(_), Some(_)) => plan(),
+            (Ok(first), Some(key)) if first.recovery_point() != point => match plan() {
+                Ok(second) if second.recovery_point() == point => {
+                    return Err(failure(format!("a restore takes the unreadable {key} for lost")));
+                }
+                second => second,
+            },
             (planned, _) => planned,
         };
         machine.store.replace(first.clone());

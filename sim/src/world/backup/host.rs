@@ -77,6 +77,8 @@ pub struct Machine<'a> {
     /// The requests to the store that have failed in a row.
     store_failures: Cell<u32>,
     deadline: Cell<Nanos>,
+    /// When `backup --data` last asked for a checkpoint.
+    pass_began: Cell<Nanos>,
     stall: Stall,
     /// When the tool began, and the controller's epoch then.
     begun: Cell<(Nanos, Option<u32>)>,
@@ -110,6 +112,7 @@ impl<'a> Machine<'a> {
             ahead_ms,
             store_failures,
             deadline,
+            pass_began: Cell::default(),
             stall: Stall::default(),
             begun,
             ignores_holds,
@@ -187,7 +190,7 @@ impl<'a> Machine<'a> {
         // If writers are faster than the copy, each pass then takes longer than the one before.
         let took = end.saturating_sub(self.begun.get().0);
         if took > LOADED_MAX && self.may_lack_hold(world)
-            || took > PATIENCE / 2 && world.scenario.tool == Some(Tool::BackupData)
+            || took > PATIENCE / 2 && may_outrun_checkpoints(world)
         {
             world.clients.iter_mut().for_each(|client| client.making = false);
         }
@@ -436,6 +439,7 @@ impl Disk for Machine<'_> {
             }
             Some(CHECKPOINT_REQUEST) => {
                 self.world.borrow_mut().want_checkpoint(0);
+                self.pass_began.set(self.world.borrow().now);
                 Ok(Box::new(Live::default()))
             }
             Some(_) if mode != Mode::Read => Err(ErrorKind::ReadOnlyFilesystem.into()),
@@ -452,8 +456,11 @@ impl Disk for Machine<'_> {
         let scenario = std::sync::Arc::clone(&self.world.borrow().scenario);
         if scenario.tool == Some(Tool::BackupData) && to.to_string_lossy().ends_with(".index") {
             let time = TRIPS_PER_FILE * scenario.pace.net;
-            // That is no waiting, and the tool limits its passes itself.
-            self.deadline.update(|deadline| deadline + time);
+            // One long pass is no waiting, but under load the next would be longer still.
+            if self.world.borrow().now > self.pass_began.get() + PATIENCE / 2 {
+                self.stop_writers();
+                self.deadline.update(|deadline| deadline + time);
+            }
             self.pass(time);
         }
         self.files.rename(from, to)?;

@@ -44,6 +44,8 @@ pub(super) struct Clean {
     lost: BTreeSet<String>,
     /// Whether a chunk was lost after the plan.
     has_new_loss: bool,
+    /// The successors that were read after the plan. The scrub may find one lost even later.
+    intact: Vec<Object>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -86,7 +88,9 @@ impl Clean {
     pub fn on_read(&mut self, metadata: &Metadata, key: String, result: &StoreResult) {
         let Some(check) = self.checks.remove(&key) else { return };
         match check.judge(result) {
-            Finding::Intact(_) => {}
+            Finding::Intact(_) => {
+                self.intact.extend(matches!(self.stage, Stage::Planned(_)).then_some(check.object));
+            }
             Finding::Suspect(again) | Finding::Unknown(again) => _ = self.checks.insert(key, again),
             Finding::Lost(damage) => {
                 self.on_loss(metadata, check.object);
@@ -128,9 +132,6 @@ impl Clean {
                 self.stage = Stage::Planned(0);
                 Next::Plan(self.plan(metadata, job))
             }
-            Stage::Planned(_) if self.has_new_loss || self.lacks_point => {
-                return Err(CHANGED.into());
-            }
             Stage::Planned(done) if done < self.keys.len() => {
                 let end = self.keys.len().min(done + KEYS_PER_TURN);
                 let keys = std::mem::take(&mut self.keys);
@@ -142,6 +143,14 @@ impl Clean {
                 Next::Send(next_reads(self.checks.values(), chunk_bytes_max))
             }
             Stage::Planned(_) => {
+                for object in std::mem::take(&mut self.intact) {
+                    if judge.losses().has(object) {
+                        self.on_loss(metadata, object);
+                    }
+                }
+                if self.has_new_loss || self.lacks_point {
+                    return Err(CHANGED.into());
+                }
                 self.stage = Stage::Deleting;
                 // A skip may have listed some again since the plan.
                 let is_listed = |id| is_listed(metadata, id);

@@ -89,8 +89,16 @@ impl Custody {
         out: &mut Vec<Output>,
     ) -> bool {
         self.job.take_if(|job| !replicas.is_controller() || job.has_expired(cx.now()));
+        let is_moving = |job: &&Job| job.is_executing() && matches!(job.task, Task::Move(_));
+        let objection =
+            self.job.as_ref().filter(is_moving).and_then(|_| self.objection(replicas, cx));
         let Some(job) = &mut self.job else { return false };
-        let has_ended = job.advance(replicas, cx, judge, out);
+        let has_ended = job.advance(replicas, cx, (judge, objection), out);
+        // The audit log has the plan, as if it had been carried out.
+        if let Some(Err(why)) = job.result.as_ref().filter(|_| has_ended && !self.is_automatic) {
+            let what = format!("tiered storage: a confirmed move or cleanup has failed: {why}");
+            cx.turn.facts.push(Fact::Warning(what));
+        }
         let is_planned = job.awaits_consent();
         let Task::Move(task) = &mut job.task else { return has_ended };
         if self.is_automatic

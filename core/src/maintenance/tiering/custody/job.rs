@@ -96,7 +96,7 @@ impl Job {
         &mut self,
         replicas: &mut Replicas,
         cx: &Context<'_, '_>,
-        judge: Option<Judge<'_>>,
+        (judge, objection): (Option<Judge<'_>>, Option<String>),
         out: &mut Vec<Output>,
     ) -> bool {
         let (now, end) = (cx.now(), replicas.metadata.end());
@@ -108,7 +108,7 @@ impl Job {
         let next = match (&mut self.task, judge) {
             (Task::Clean(_), None) => Err("the controller has lost the store".into()),
             _ if !self.queue.is_empty() => Ok(Next::Send(Vec::new())),
-            (Task::Move(task), _) => task.next(&replicas.metadata, self.id),
+            (Task::Move(task), _) => task.next(&replicas.metadata, self.id, objection),
             (Task::Clean(task), Some(judge)) => {
                 task.next(&replicas.metadata, judge, self.id, cx.local.limits.chunk_bytes_max)
             }

@@ -47,6 +47,8 @@ pub(super) struct Move {
     /// Whether an object shows that the store is this cluster's, or a copy of it.
     is_related: bool,
     has_point: bool,
+    /// Whether the plan has found a later recovery point than the metadata's.
+    is_behind: bool,
     /// The chunks of the manifests that the store has.
     present: BTreeSet<ChunkId>,
     /// Those within which an older, unlisted chunk begins.
@@ -66,6 +68,7 @@ pub(super) struct Move {
 #[derive(Clone, Debug)]
 struct Consent {
     claim: Owner,
+    is_behind: bool,
     missing: Vec<(PartitionId, ChunkRange)>,
     /// The first offset on each leader's disk.
     starts: BTreeMap<(String, i32), u64>,
@@ -154,8 +157,8 @@ impl Move {
         }
         let starts =
             local_starts.into_iter().map(|(topic, index, start)| ((topic, index), start)).collect();
-        let consent =
-            Consent { claim: self.claim, missing: std::mem::take(&mut self.missing), starts };
+        let missing = std::mem::take(&mut self.missing);
+        let consent = Consent { claim: self.claim, is_behind: self.is_behind, missing, starts };
         *self = Move::new(metadata.store_owner().unwrap_or_default(), self.url);
         self.consent = Some(consent);
         Ok(())
@@ -163,12 +166,13 @@ impl Move {
 
     /// Takes the second plan, unless it gives up more than the first.
     fn accept(&mut self, metadata: &Metadata, consent: Consent) -> Result<(), String> {
-        let Consent { claim, missing: shown, starts } = consent;
+        let Consent { claim, is_behind, missing: shown, starts } = consent;
         let is_shown = |(place, range): &(PartitionId, ChunkRange)| {
             let after = shown.partition_point(|(at, old)| (at, old.from) <= (place, range.from));
             shown[..after].last().is_some_and(|(at, old)| at == place && range.to <= old.to)
         };
-        if claim != self.claim || !self.missing.iter().all(is_shown) {
+        if claim != self.claim || self.is_behind && !is_behind || !self.missing.iter().all(is_shown)
+        {
             return Err("the store has changed since the preview; run the command again".into());
         }
         for (place, range) in std::mem::take(&mut self.missing).into_iter().rev() {
@@ -183,7 +187,13 @@ impl Move {
         Ok(())
     }
 
-    pub fn next(&mut self, metadata: &Metadata, job: u64) -> Result<Next, String> {
+    /// `objection` says why the nodes cannot move now.
+    pub fn next(
+        &mut self,
+        metadata: &Metadata,
+        job: u64,
+        objection: Option<String>,
+    ) -> Result<Next, String> {
         let (claim, key) = (self.claim, Owner::key(self.claim.number));
         let next;
         (self.stage, next) = match self.stage {
@@ -195,6 +205,7 @@ impl Move {
             Stage::Reading => {
                 let plan = self.plan(metadata, job)?;
                 let Some(consent) = self.consent.take() else { return Ok(Next::Plan(plan)) };
+                objection.map_or(Ok(()), Err)?;
                 self.accept(metadata, consent)?;
                 (Stage::Committing, Next::Send(Vec::new()))
             }
@@ -256,17 +267,17 @@ impl Move {
             let runs = runs.filter(|run| is_missing(&run[0]));
             self.missing.extend(runs.map(|run| (place, describe(metadata, place, run))));
         }
-        let is_behind = self.heartbeat.is_some_and(|cut| is_later(metadata, cut));
+        self.is_behind = self.heartbeat.is_some_and(|cut| is_later(metadata, cut));
         let keeps_points = self.missing.is_empty()
             && self.salvageable.is_empty()
             && self.has_point
-            && !is_behind
+            && !self.is_behind
             && self.highest.0 <= self.claim.number;
         if !keeps_points {
             self.claim = self.claim.claim(self.claim.number.max(self.highest.0) + 1, self.url);
         }
         let missing = self.missing.iter().map(|(_, range)| range.clone()).collect();
-        let mut warnings = Vec::from_iter(is_behind.then(|| BEHIND.to_owned()));
+        let mut warnings = Vec::from_iter(self.is_behind.then(|| BEHIND.to_owned()));
         if let count @ 1.. = self.salvageable.len() {
             warnings.push(format!(
                 "older chunks have records of missing ones ({count}), which are not given up. The \
