@@ -224,11 +224,7 @@ fn a_cleanup_finds_a_loss_that_the_controller_does_not_know_yet() {
     until("a plan", || shell.ok("store clean --dry-run").contains("their tails"));
     let tails = files(&store.join("cuts/topics"));
     assert!(!tails.is_empty());
-    shell.refused_after(
-        "store clean",
-        || fs::remove_file(&chunk).expect("removed"),
-        "since the preview",
-    );
+    shell.refused_after("store clean", || fs::remove_file(&chunk).expect("removed"), "only copy");
     assert!(tails.iter().all(|tail| tail.exists()));
 }
 
