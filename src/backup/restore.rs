@@ -36,6 +36,9 @@ pub struct RestoreArgs {
     /// Restore a copy that only reads the object store, as a drill. The source may keep running
     #[arg(long, conflicts_with_all = ["force", "take_over"])]
     read_only: bool,
+    /// With data directories whose object store is lost: restore only the records on their disks
+    #[arg(long, conflicts_with_all = ["force", "take_over", "read_only"])]
+    local_only: bool,
     /// With data directories: make the result the writer of their object store
     #[arg(long, value_name = "URL")]
     take_over: Option<String>,
@@ -70,6 +73,7 @@ pub fn run(args: &RestoreArgs) -> Result<()> {
     if source_url.is_some() {
         let is_alone = args.dirs.len() == 1 && args.take_over.is_none();
         ensure!(is_alone, "an object store is restored alone: omit other sources and --take-over");
+        ensure!(!args.local_only, "--local-only needs data directories, not an object store");
         ensure!(point.offsets.is_empty(), "a recovery point is restored whole: omit --offset");
     }
     let access = match (args.read_only || url.is_none(), args.force) {
@@ -84,6 +88,7 @@ pub fn run(args: &RestoreArgs) -> Result<()> {
     }
     let mut plan = match source_url {
         Some(_) => Plan::from_store(&system, args.until, &target, access)?,
+        None if args.local_only => Plan::from_disks(&system, &args.dirs, &point, &target)?,
         None => Plan::from_dirs(&system, &args.dirs, &point, &target, access)?,
     };
     // Otherwise damaged files end the copy, before anything is lost.

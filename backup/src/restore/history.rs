@@ -14,6 +14,7 @@ use crate::bucket::survey::Survey;
 use crate::host::Host;
 use crate::import::kafka::{KafkaLog, Place, Source};
 use crate::import::log::Cut;
+use crate::text::names;
 use anyhow::{Result, ensure};
 use sordini_core::metadata::remote::{Chunk, CutEntry, Manifest, Position};
 use sordini_log::Offset;
@@ -52,6 +53,31 @@ pub(super) fn attach(
     Ok(())
 }
 
+/// Leaves the logs without their manifests, and says which offsets that leaves out.
+pub(super) fn omit(Found { metadata, logs, source, .. }: &mut Found) {
+    let mut omitted = Vec::new();
+    for (place @ (id, index), manifest) in metadata.manifests() {
+        let (start, end) = (manifest.start.0, manifest.end.0);
+        let log = logs.entry((id, index as u32)).or_default();
+        if log.end <= start.max(log.first()) {
+            let end = end.max(log.end);
+            *log = KafkaLog { start: end, end, epoch: log.epoch, ..KafkaLog::default() };
+        }
+        log.start = log.start.max(start);
+        for offsets in [start..log.first(), log.end..end].into_iter().filter(|r| !r.is_empty()) {
+            let name = name_of(&[metadata], place);
+            omitted.push(format!("{name} {} to {}", offsets.start, offsets.end - 1));
+        }
+    }
+    if !omitted.is_empty() {
+        let omitted = names(omitted);
+        source.notes.push(format!("LOST, since only the object store had them: offsets {omitted}"));
+    }
+    if metadata.manifests().next().is_some() {
+        source.notes.push("tiered topics need a new remote.log.storage.url for uploads".into());
+    }
+}
+
 /// Puts each manifest before its log.
 fn join(Found { metadata, logs, source, .. }: &mut Found) {
     for (place @ (id, index), manifest) in metadata.manifests() {
@@ -59,7 +85,11 @@ fn join(Found { metadata, logs, source, .. }: &mut Found) {
         let log = logs.entry((id, index as u32)).or_default();
         let epoch = log.epoch.map_or(0, |(epoch, _)| epoch).max(manifest.epoch);
         if is_behind(log, manifest) {
-            source.notes.push(format!("{name} ends with its tiered records, at offset {end}"));
+            let mut note = format!("{name} ends with its tiered records, at offset {end}");
+            if log.first().max(manifest.start.0) < log.end {
+                note += ". Its replica is behind, and is read only with --local-only";
+            }
+            source.notes.push(note);
             *log = KafkaLog { start: end, end, ..KafkaLog::default() };
         }
         (log.start, log.epoch) = (log.start.max(manifest.start.0), Some((epoch, log.end)));

@@ -63,6 +63,22 @@ impl Plan {
         Plan::new(host, found, dirs, point, target)
     }
 
+    /// Plans a restore of only the records that data directories have on their disks, for when
+    /// their object store is lost.
+    pub fn from_disks(
+        host: &dyn Host,
+        dirs: &[PathBuf],
+        point: &Point,
+        target: &Target,
+    ) -> Result<Plan> {
+        if matches!(dirs, [dir] if Manifest::is_in(host.disk(), dir)) {
+            return Plan::from_dirs(host, dirs, point, target, Access::ReadOnly);
+        }
+        let mut found = super::stopped_nodes(host, dirs)?;
+        history::omit(&mut found);
+        Plan::new(host, found, dirs, point, target)
+    }
+
     /// Plans what [`from_store`](super::from_store) does.
     pub fn from_store(
         host: &dyn Host,
