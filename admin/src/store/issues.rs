@@ -74,7 +74,7 @@ pub fn judge(survey: &StoreSurvey) -> Issues {
     // Below feature level 4, the controller may run a release that cannot report.
     let expects_report = |status: &StoreStatus| status.has_tiered_topics && status.detects_copies;
     match survey.controller() {
-        Some(status) => objects(status, &mut issues),
+        Some(status) => objects(status, &survey.down, &mut issues),
         None if survey.statuses.iter().any(expects_report) => {
             let what = "no controller has reported on the object store, so chunks may be lost";
             issues.add(true, Issue::new("store_unknown", what.into()));
@@ -123,7 +123,7 @@ fn after_upgrade(status: &StoreStatus, remedy: Remedy) -> Remedy {
     if status.detects_copies { remedy } else { Action::Upgrade.by("cluster features --upgrade") }
 }
 
-fn objects(status: &StoreStatus, issues: &mut Issues) {
+fn objects(status: &StoreStatus, down: &[i32], issues: &mut Issues) {
     let is_old = |ms: &u64| *ms > 3 * status.point_interval_ms + POINT_SLACK_MS;
     if let Some(ms) = status.point_age_ms.filter(|ms| is_old(ms) && status.claim > 0) {
         let message = format!(
@@ -144,8 +144,12 @@ fn objects(status: &StoreStatus, issues: &mut Issues) {
                     true => Action::RestoreObject.into(),
                     false => after_upgrade(status, Action::SkipChunk.by(skip)),
                 };
-                let what =
+                let mut what =
                     format!("lacks offsets {from} to {last} in the store: {detail}. {advice}");
+                if !down.is_empty() {
+                    what += ". A node that is down may have them, and delete them when it starts: \
+                             first copy its data directory, for `sordini restore --local-only`";
+                }
                 (Some(remedy), what)
             }
             // It is still reported after the partition has returned, until the next point.

@@ -1,7 +1,7 @@
 //! `sordini store move`: claims the store that the nodes now have.
 
 use super::job::{POLL_INTERVAL, Session};
-use super::survey;
+use super::survey::{self, StoreSurvey};
 use crate::confirm::Confirm;
 use crate::connect::BrokerArg;
 use crate::output::{count, table, warn};
@@ -12,7 +12,9 @@ use sordini_client::host::{Instant, sleep};
 use sordini_client::offsets::{self, EARLIEST_LOCAL};
 use sordini_client::time::rfc3339;
 use sordini_client::{Cluster, check_code};
-use sordini_core::base::store_status::{ChunkRange, StoreCommand, StoreReply, StoreState};
+use sordini_core::base::store_status::{
+    ChunkRange, KEEPS_RECORDS, StoreCommand, StoreReply, StoreState,
+};
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -73,7 +75,7 @@ pub fn run(args: &MoveArgs) -> Result<()> {
         eprintln!("sordini: warning: {warning}");
     }
     if lost > 0 {
-        warn_of_stopped_nodes(&mut session)?;
+        warn_of_other_copies(&session.cluster.with_retries(session.timeout, survey::take)?);
     }
     let plan = json!({
         "needed": true, "chunks": chunks, "lost_offsets": lost, "warning": warning,
@@ -105,16 +107,17 @@ pub fn run(args: &MoveArgs) -> Result<()> {
     session.finish(plan, outcome, "the cluster now owns this store")
 }
 
-/// A follower that returns trims its log to its leader's local start, whatever the store has.
-fn warn_of_stopped_nodes(session: &mut Session) -> Result<()> {
-    let survey = session.cluster.with_retries(session.timeout, survey::take)?;
-    for node in survey.down.iter().chain(survey.failures.iter().map(|(node, _)| node)) {
+/// While the cluster owns its store, a follower that was away trims its log to its leader's.
+pub(super) fn warn_of_other_copies(survey: &StoreSurvey) {
+    let silent = survey.down.iter().chain(survey.failures.iter().map(|(node, _)| node));
+    let keeping = survey.statuses.iter().filter(|status| status.detail.contains(KEEPS_RECORDS));
+    let silent = silent.map(|node| (*node, "does not respond"));
+    for (node, state) in silent.chain(keeping.map(|status| (status.node, "was away"))) {
         warn(&format!(
-            "node {node} does not respond. It may still have some of these records, and delete \
-             them when it starts: copy its data directory first. `sordini restore` reads such a copy"
+            "node {node} {state}. It may still have some of these records, and delete them later: \
+             first copy its data directory while it is stopped, for `sordini restore --local-only`"
         ));
     }
-    Ok(())
 }
 
 /// A leader that does not own its store deletes no segment, so these do not advance meanwhile.

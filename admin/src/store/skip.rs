@@ -1,8 +1,8 @@
 //! `sordini store skip`: turns a lost chunk into a gap.
 
 use super::job::Session;
-use super::moving::local_starts;
-use super::survey;
+use super::moving::{local_starts, warn_of_other_copies};
+use super::survey::{self, StoreSurvey};
 use crate::confirm::Confirm;
 use crate::connect::BrokerArg;
 use crate::output::{count, size, visible};
@@ -35,7 +35,8 @@ pub struct SkipArgs {
     /// Any offset of the chunk
     #[arg(long)]
     offset: u64,
-    /// Skip and delete the chunk although it is not known to be lost, or its records may be elsewhere
+    /// Skip and delete the chunk although it is not known to be lost, its records may be elsewhere,
+    /// or its partition has no leader
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -56,7 +57,8 @@ pub fn run(args: &SkipArgs) -> Result<()> {
     let StoreReply::Chunk { key, range } = reply else {
         bail!("expected a chunk from the controller, got {reply:?}");
     };
-    let found = findings(&mut session)?;
+    let survey = session.cluster.with_retries(session.timeout, survey::take)?;
+    let found = findings(&survey);
     let loss = find_loss(&found, &key);
     let is_corrupt = found.iter().any(|one| {
         (one.kind, &one.topic, one.partition) == (FindingKind::CorruptRecords, topic, partition)
@@ -79,6 +81,7 @@ pub fn run(args: &SkipArgs) -> Result<()> {
     if let Some(detail) = loss {
         session.say(&format!("{}\n", visible(detail)))?;
     }
+    warn_of_other_copies(&survey);
     // The reply has no field for them.
     let has_remnants = loss.is_some_and(|detail| detail.contains("which a skip keeps"));
     let except = if has_remnants { ", except those that older chunks have" } else { "" };
@@ -121,7 +124,8 @@ pub fn run(args: &SkipArgs) -> Result<()> {
         session.run(command(None))?;
         // Even --force accepts only the loss that was shown, and a new controller may know less.
         if let Some(shown) = loss {
-            ensure_unchanged(shown, find_loss(&findings(&mut session)?, &key))?;
+            let survey = session.cluster.with_retries(session.timeout, survey::take)?;
+            ensure_unchanged(shown, find_loss(&findings(&survey), &key))?;
         }
         session.run(command(Some(key.clone()))).map(|_| true)
     };
@@ -144,9 +148,8 @@ fn ensure_unchanged(shown: &str, current: Option<&str>) -> Result<()> {
     Ok(())
 }
 
-fn findings(session: &mut Session) -> Result<Vec<Finding>> {
-    let survey = session.cluster.with_retries(session.timeout, survey::take)?;
-    Ok(survey.statuses.into_iter().flat_map(|status| status.findings).collect())
+fn findings(survey: &StoreSurvey) -> Vec<Finding> {
+    survey.statuses.iter().flat_map(|status| status.findings.clone()).collect()
 }
 
 /// What the controller reports about a lost chunk.

@@ -1395,6 +1395,11 @@ pub const MUTANTS: &[Mutant] = &[
         change: "a restore skips a replacement that it cannot read",
         known_from: "Sordini 964c7234",
     },
+    Mutant {
+        id: "O48",
+        change: "a returning replica deletes offloaded records that the store has lost",
+        known_from: "Sordini 9c382412",
+    },
 ];
 
 impl Mutant {

@@ -20,7 +20,7 @@ impl Node {
             node: self.local.me().0,
             is_controller: replicas.is_controller(),
             state: tiering.custody.state(),
-            detail: tiering.custody.detail(),
+            detail: tiering.custody.report(replicas),
             claim: replicas.metadata.store_owner().unwrap_or_default().number,
             detects_copies: replicas.metadata.feature_level() >= FeatureLevel::CUSTODY,
             point_age_ms: tiering.cuts.age_ms(replicas, now),

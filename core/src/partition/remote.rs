@@ -10,6 +10,7 @@ use crate::metadata::remote::{Manifest, extend_epochs};
 use sordini_log::{Epoch, Offset};
 use sordini_mutant::mutant;
 use sordini_raft::EpochHistory;
+use sordini_raft::consensus::{Append, Body};
 use std::borrow::Cow;
 
 /// The committed manifest without its chunks.
@@ -68,6 +69,25 @@ impl Partition {
     /// The log start offset that no failover undoes.
     pub(crate) fn durable_log_start(&self) -> Offset {
         self.across_tiers(self.start_durable)
+    }
+
+    /// Whether a local start would remove records from this replica that stay in the log.
+    pub(crate) fn would_offload(&self, start: Offset) -> bool {
+        self.remote.as_ref().is_some_and(|tier| self.start.max(tier.start) < start.min(self.end()))
+    }
+
+    /// The local start that a message of another replica sets, if that offloads records.
+    pub(crate) fn offloaded_by(&self, body: &Body) -> Option<Offset> {
+        self.remote.as_ref()?;
+        let floor = match body {
+            Body::Append(append) if append.first && !self.replicated.replica.continues(append) => {
+                append.floor.max(append.span.from)
+            }
+            Body::Append(Append { floor, .. }) | Body::Voted { floor } => *floor,
+            Body::Appended { ack, .. } | Body::Synced(ack) => ack.floor,
+            _ => return None,
+        };
+        Some(Offset(floor)).filter(|start| self.would_offload(*start))
     }
 
     pub(crate) fn follow_manifest(

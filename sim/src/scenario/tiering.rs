@@ -89,6 +89,14 @@ fn last_copies(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
             draft.fault(kind, times, (500, shape.span_s), "500ms..2s", own);
         }
     }
+    // A follower misses an offload, and returns to an empty store.
+    if shape.replicas > 2 && shape.allows("process_crash") && chance.odds(1, 8) {
+        let at = 1000 + chance.below(1000);
+        let crash = keys!(kind = "process_crash", where = "follower", mend = "1200ms");
+        draft.faults.push(crash.and(keys!(when = format!("{at}ms"))));
+        let loss = keys!(kind = "store_loses", what = "everything", which = "all");
+        draft.faults.push(loss.and(keys!(then = "remedied", when = format!("{}ms", at + 1000))));
+    }
 }
 
 /// `retention.bytes`, mostly with a local tail that is as long as the log.

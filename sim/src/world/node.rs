@@ -365,6 +365,7 @@ impl World {
         (node.jobs_due, node.backlog) = (0, Backlog::default());
         let life = node.life;
         self.tell_as(Kind::Boot, Actor::Node(id), || format!("process starts (run {life})"));
+        self.note_return(id);
         self.deliver(id, Event::Boot);
         let listener = sordini_core::seam::ListenerId(1);
         if self.scenario.broker.sasl(listener).is_some_and(|sasl| sasl.keys.is_some()) {
@@ -453,6 +454,7 @@ impl World {
             self.effects(id);
             self.check_audit_events(id)?;
             self.check_manifests(id)?;
+            self.check_returned(id)?;
             self.start_store(id)?;
             self.take_source_ops(id);
             if self.events.is_multiple_of(INVARIANTS_ONE_IN) {

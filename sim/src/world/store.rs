@@ -8,6 +8,7 @@ mod lies;
 mod link;
 mod losses;
 mod remedies;
+mod returning;
 
 pub(super) use deletions::TieredLog;
 pub(super) use errors::{READS, Read};
@@ -91,6 +92,8 @@ pub struct Store {
     /// By strike: the copy of the bucket that is put back when it ends.
     snapshots: BTreeMap<u32, BTreeMap<String, Bytes>>,
     evidence: evidence::Evidence,
+    /// By node.
+    returned: BTreeMap<u32, returning::Returned>,
     /// The narrow links.
     pub link: Link,
     /// The keys of the objects of others.
@@ -162,6 +165,7 @@ impl Store {
             is_skipping: false,
             snapshots: BTreeMap::new(),
             evidence: Default::default(),
+            returned: BTreeMap::new(),
             logs,
             logged_starts: BTreeMap::new(),
             troubled_until: None,

@@ -270,6 +270,51 @@ fn a_skip_does_not_take_a_missing_leader_for_one_without_the_records() {
         let out =
             cluster.run(leader % 3 + 1, "store skip history --offset 0 --yes --timeout 2", "");
         assert!(!out.status.success(), "{}", text(&out.stdout));
-        text(&out.stderr).contains("the partition has no leader")
+        let said = text(&out.stderr);
+        said.contains("the partition has no leader") && said.contains("does not respond. It may")
     });
+}
+
+#[test]
+fn a_follower_that_returns_to_a_lost_store_keeps_its_records_until_the_move() {
+    let dir = scratch();
+    let [old, new, saved, restored] = ["old", "new", "saved", "r"].map(|n| dir.path().join(n));
+    let mut cluster = SecuredCluster::found(|_, _| options(&url(&old)));
+    cluster.ok(1, &format!("{CREATE} --replicas 3"), "");
+    cluster.ok(1, "topic alter history --unset local.retention.ms", "");
+    until("all nodes apply it", || {
+        (1..=3).all(|id| !cluster.ok(id, DESCRIBE, "").contains("local.retention"))
+    });
+    cluster.ok(1, "topic alter history --set min.insync.replicas=3", "");
+    cluster.ok(1, PRODUCE, &records(0..250));
+    await_states(|words| cluster.ok(1, words, ""), &["ready"; 3]);
+    cluster.stop(3);
+    cluster.ok(1, "topic alter history --set min.insync.replicas=1", "");
+    cluster.ok(1, "topic alter history --set local.retention.ms=1", "");
+    cluster.ok(1, PRODUCE, &records(250..260));
+    await_offload(|words| cluster.ok(1, words, ""));
+    (1..=2).for_each(|id| cluster.stop(id));
+    fs::create_dir(&new).expect("created");
+    cluster.start_all(|_, _| options(&url(&new)));
+
+    until("the move names the node", || {
+        text(&cluster.run(1, "store move --dry-run", "").stderr).contains("node 3 was away")
+    });
+    cluster.ok(1, PRODUCE, &records(260..270));
+    cluster.stop(3);
+    copy(&cluster.dir().join("3"), &saved);
+    let said = offline(&format!(
+        "restore {} --data {} --node 1 --local-only",
+        saved.display(),
+        restored.display()
+    ));
+    assert!(said.contains("had them: offsets history-0 250 to 259"), "{said}");
+    let rescue = start(&restored, &url(&dir.path().join("third")), &[]);
+    await_offload(|words| rescue.ok(words));
+    assert_eq!(rescue.ok(CONSUME), lines(0..250));
+
+    cluster.restart(3, &options(&url(&new)));
+    cluster.ok(1, "store move --accept-data-loss --yes", "");
+    cluster.ok(1, "cluster check --wait 60", "");
+    assert_eq!(cluster.ok(3, CONSUME, ""), lines(260..270));
 }

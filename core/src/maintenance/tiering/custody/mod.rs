@@ -6,10 +6,12 @@
 //! | `probes` | tells the cluster's store from a copy |
 //! | `commands`, `job` | take an operator's commands, and run them on the controller |
 //! | `moving`, `clean` | the two jobs |
+//! | `last_copy` | keeps a returning replica's records while the store is lost |
 
 mod clean;
 mod commands;
 mod job;
+mod last_copy;
 mod moving;
 mod owner;
 mod probes;
@@ -18,10 +20,11 @@ pub(crate) use commands::skip;
 
 use super::verdict::Judge;
 use super::{Output, Warning};
-use crate::base::store_status::StoreState;
-use crate::context::{Context, Local};
+use crate::base::store_status::{KEEPS_RECORDS, StoreState};
+use crate::context::{Context, Local, TurnContext};
 use crate::metadata::remote::Owner;
 use crate::metadata::{FeatureLevel, Metadata};
+use crate::partition::Partition;
 use crate::peers::Peers;
 use crate::peers::frame::StoreView;
 use crate::replicas::Replicas;
@@ -29,9 +32,12 @@ use crate::replicas::remote::CustodyTask;
 use crate::seam::NodeId;
 use crate::seam::store::StoreResult;
 use job::Job;
+use last_copy::{Hold, LastCopy};
 use owner::Ownership;
 use probes::Probes;
-use sordini_log::Mono;
+use sordini_btree::BTreeMap;
+use sordini_log::{LogId, Mono, Offset};
+use sordini_mutant::mutant;
 
 /// The longest time for which a state other than ready has no consequences, ms.
 const GRACE_MS_MAX: u64 = 5000;
@@ -43,6 +49,10 @@ const OUTAGE_MS: u64 = 60_000;
 pub(crate) struct Custody {
     ownership: Ownership,
     probes: Probes,
+    last_copy: LastCopy,
+    /// The local starts that replicas have ignored because the store is lost.
+    ignored: BTreeMap<LogId, Offset>,
+    ignored_warning: Warning,
     /// The claim that this node saw in the last turn.
     claimed: Option<Owner>,
     /// As of the last turn.
@@ -96,6 +106,45 @@ impl Custody {
         }
     }
 
+    /// Whether a replica must ignore a message that has it offload the records below `start`.
+    pub fn ignores(
+        &mut self,
+        replicas: &Replicas,
+        (local, peers): (&Local, &Peers),
+        ctx: &mut TurnContext<'_>,
+        (log, start): (LogId, Offset),
+    ) -> bool {
+        if mutant!(O48, !local.config.remote.is_writable(), true) || !has_probes(&replicas.metadata)
+        {
+            return false;
+        }
+        self.on_contact(ctx.now.mono);
+        let is_peer_ready = self.probes.views(peers).any(|(_, v)| v.state == StoreState::Ready);
+        let hold = self.last_copy.hold(ctx.now.mono, is_peer_ready);
+        if hold == Some(Hold::Lost) && self.ignored.insert(log, start).is_none() {
+            let what = format!("this node {}", describe_hold(replicas.partition(log)));
+            self.ignored_warning.report(ctx, &what);
+        }
+        hold.is_some()
+    }
+
+    /// The detail, and whether a replica stays behind.
+    pub fn report(&self, replicas: &Replicas) -> String {
+        let mut kept = self.ignored.iter().filter_map(|(log, start)| {
+            replicas.partitions.get(log).filter(|partition| partition.would_offload(*start))
+        });
+        match kept.next().filter(|_| self.state != StoreState::Ready) {
+            Some(first) => format!("{}. It {}", self.detail(), describe_hold(first)),
+            None => self.detail(),
+        }
+    }
+
+    fn on_contact(&mut self, now: Mono) {
+        if self.last_copy.on_contact(now) {
+            self.ownership.recheck();
+        }
+    }
+
     pub(super) fn deadline(&self, metadata: &Metadata, local: &Local) -> Option<Mono> {
         let has_claim = self.claimed.is_some();
         let probes = self.probes.deadline(has_claim, local.is_clustered());
@@ -132,6 +181,13 @@ impl Custody {
         let state = self.assess(&replicas.metadata, cx.local);
         if has_probes && cx.local.is_clustered() {
             self.probes.announce(cx, state);
+        }
+        if self.probes.views(cx.peers).next().is_some() {
+            self.on_contact(now);
+        }
+        self.last_copy.observe(now, state, self.ownership.seen_at, self.ownership.has_no_bucket);
+        if !self.last_copy.is_lost() {
+            self.ignored.clear();
         }
         let is_new = std::mem::replace(&mut self.state, state) != state;
         self.since = if is_new { now } else { self.since };
@@ -239,6 +295,15 @@ impl Custody {
             able => out.push(Output::HandOver(able)),
         }
     }
+}
+
+fn describe_hold(partition: &Partition) -> String {
+    format!(
+        "{KEEPS_RECORDS}, such as those of {} from offset {}, and stays out of their ISRs. Before \
+         `sordini store move` gives them up, stop it and copy its data directory",
+        partition.name,
+        partition.start()
+    )
 }
 
 /// Whether the nodes compare their stores.

@@ -24,7 +24,7 @@ pub(super) const CHECK_MS_MAX: u64 = 30_000;
 /// The same after an inconclusive one, ms.
 pub(super) const RETRY_MS_MAX: u64 = CHECK_MS_MAX / 10;
 /// How long a check is trusted, ms. A cluster that a restore has replaced stops within this time.
-const TRUSTED_MS: u64 = 2 * CHECK_MS_MAX;
+pub(super) const TRUSTED_MS: u64 = 2 * CHECK_MS_MAX;
 /// The heartbeat of a cluster whose `cuts/` is this prefix.
 const OUTER_HEARTBEAT: &str = "heartbeat";
 
@@ -37,7 +37,7 @@ pub(super) struct Ownership {
     /// The claim for which all else here holds.
     own: Owner,
     /// When the last check began that found that claim to be the newest.
-    seen_at: Option<Mono>,
+    pub seen_at: Option<Mono>,
     /// The claim that the store has for this cluster, until it is committed.
     won: Option<Owner>,
     /// The recovery point that the last readable heartbeat has named.
@@ -48,6 +48,8 @@ pub(super) struct Ownership {
     pub checked_at: Option<Mono>,
     /// Whether the metadata were current, and still behind the heartbeat, a check later.
     pub is_behind: bool,
+    /// Whether the last check has found that the bucket itself is gone.
+    pub has_no_bucket: bool,
     was_corrupt: bool,
     /// When the running check began, the claim that it expects, and its request in flight.
     running: Option<(Mono, Owner, Step)>,
@@ -144,6 +146,8 @@ impl Ownership {
         if replicas.metadata.store_owner() != Some(own) {
             return self.recheck();
         }
+        self.has_no_bucket = matches!(step, Step::Claims(_))
+            && result.as_ref().is_err_and(|error| error.kind == StoreErrorKind::NotFound);
         let next = match result {
             Ok(StoreOk::Keys { keys, has_more }) => self.on_keys(step, keys, has_more),
             Ok(StoreOk::Bytes(bytes)) => self.on_object(replicas, cx, step, Some(&bytes)),

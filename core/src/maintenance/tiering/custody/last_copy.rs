@@ -1,0 +1,119 @@
+//! Keeps a returning replica from deleting the last copy of offloaded records.
+//!
+//! A leader raises the local start only after it has read the chunks back. A node that was down,
+//! paused or cut off hears of it much later, when the store may be lost. So it first checks the
+//! store. If that is lost, it ignores the partition's messages, and thus stays out of the ISR, until
+//! the store is back or `sordini store move` gives the records up. A mere outage is no evidence of a
+//! loss, and must not stop replication.
+
+use super::GRACE_MS_MAX;
+use super::owner::TRUSTED_MS;
+use crate::base::store_status::StoreState;
+use sordini_log::Mono;
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub(super) struct LastCopy {
+    /// When this node last had contact with another.
+    contact_at: Option<Mono>,
+    /// When it regained contact.
+    returned_at: Mono,
+    /// When it was last ready, by a check that began after its return.
+    ready_at: Option<Mono>,
+    /// Since when the store has lacked the cluster's history.
+    lost_at: Option<Mono>,
+}
+
+/// Why a replica keeps records that its partition has offloaded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Hold {
+    Checking,
+    Lost,
+}
+
+impl LastCopy {
+    /// Returns whether the node was away, and must check the store.
+    pub fn on_contact(&mut self, now: Mono) -> bool {
+        let was_away = self.contact_at.replace(now).is_none_or(|at| !is_recent(at, now));
+        if was_away {
+            (self.returned_at, self.ready_at) = (now, None);
+        }
+        was_away
+    }
+
+    /// Takes the node's state, and when its last successful check began.
+    pub fn observe(&mut self, now: Mono, state: StoreState, seen_at: Option<Mono>, is_gone: bool) {
+        use StoreState::*;
+        if is_gone || matches!(state, Empty | Unclaimed | Incomplete) {
+            self.lost_at.get_or_insert(now);
+        } else if state == Ready && seen_at >= self.lost_at.max(Some(self.returned_at)) {
+            (self.ready_at, self.lost_at) = (Some(now), None);
+        }
+    }
+
+    pub fn is_lost(&self) -> bool {
+        self.lost_at.is_some()
+    }
+
+    pub fn hold(&self, now: Mono, is_peer_ready: bool) -> Option<Hold> {
+        // Followers that merely lag must not stop a partition together.
+        if self.ready_at.is_some_and(|at| is_recent(at, now)) {
+            return None;
+        }
+        match self.lost_at {
+            // Only this node's URL is wrong. Until then, the peer may have relied on an old check.
+            Some(at) if is_peer_ready && at.after_ms(TRUSTED_MS) <= now => None,
+            Some(_) => Some(Hold::Lost),
+            None => is_recent(self.returned_at, now).then_some(Hold::Checking),
+        }
+    }
+}
+
+fn is_recent(at: Mono, now: Mono) -> bool {
+    now < at.after_ms(GRACE_MS_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use StoreState::*;
+
+    fn at(seconds: u64) -> Mono {
+        Mono(0).after_ms(seconds * 1000)
+    }
+
+    /// A node that has started at 0 s, and has had one state in each second.
+    fn after(states: &[StoreState]) -> LastCopy {
+        let mut guard = LastCopy::default();
+        for (now, state) in (0..).map(at).zip(states) {
+            guard.on_contact(now);
+            guard.observe(now, *state, Some(now), false);
+        }
+        guard
+    }
+
+    #[test]
+    fn only_evidence_of_a_loss_keeps_records_beyond_the_first_check() {
+        assert_eq!(after(&[Checking]).hold(at(1), true), Some(Hold::Checking));
+        assert_eq!(after(&[Checking, Ready]).hold(at(2), false), None);
+        assert_eq!(after(&[Unreachable]).hold(at(9), false), None);
+        assert_eq!(after(&[Empty, Unreachable]).hold(at(99), false), Some(Hold::Lost));
+        assert_eq!(after(&[Empty, Ready, Unreachable]).hold(at(9), false), None);
+        assert_eq!(after(&[Ready, Unclaimed]).hold(at(2), false), None);
+        assert_eq!(after(&[Ready, Unclaimed]).hold(at(9), false), Some(Hold::Lost));
+    }
+
+    #[test]
+    fn an_old_check_proves_nothing() {
+        assert_eq!(after(&[Empty]).hold(at(59), true), Some(Hold::Lost));
+        assert_eq!(after(&[Empty]).hold(at(60), true), None);
+
+        let mut paused = after(&[Ready]);
+        assert!(paused.on_contact(at(9)));
+        paused.observe(at(9), Ready, Some(at(0)), false);
+        assert_eq!(paused.hold(at(9), true), Some(Hold::Checking));
+        paused.observe(at(10), Ready, Some(at(0)), true);
+        paused.observe(at(11), Ready, Some(at(9)), false);
+        assert_eq!(paused.hold(at(20), true), Some(Hold::Lost));
+    }
+}

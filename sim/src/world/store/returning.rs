@@ -1,0 +1,74 @@
+//! The check `records_kept` on the disks: a node that starts after the store's loss keeps the
+//! offloaded records that it still has.
+
+use crate::check::KEPT;
+use crate::failure::Failure;
+use crate::heap::{Nanos, SECOND};
+use crate::store::objects::Kind;
+use crate::world::World;
+use sordini_btree::BTreeMap;
+use sordini_core::base::store_status::StoreState;
+use sordini_core::metadata::FeatureLevel;
+use sordini_log::{LogId, Mono};
+use sordini_raft::consensus::ReplicaId;
+use std::ops::Range;
+
+/// For so long a node waits for the result of its first check, even with a fast clock.
+const FIRST_CHECK: Nanos = 2 * SECOND;
+
+/// A process that has started while the cluster's claim was lost.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Returned {
+    at: Nanos,
+    /// The offsets of its replicas after its last turn.
+    logs: BTreeMap<LogId, (ReplicaId, Range<u64>)>,
+}
+
+impl World {
+    /// A process starts.
+    pub(in crate::world) fn note_return(&mut self, id: u32) {
+        self.store.returned.remove(&id);
+        if self.store.losses.has(Kind::Claim) {
+            self.store.returned.insert(id, Returned { at: self.now, ..Returned::default() });
+        }
+    }
+
+    /// After a node's turn.
+    pub(in crate::world) fn check_returned(&mut self, id: u32) -> Result<(), Failure> {
+        let Some(Returned { at, logs: before }) = self.store.returned.remove(&id) else {
+            return Ok(());
+        };
+        let node = self.nodes[id as usize].shard.node();
+        if self.has_claim() || self.is_keyless(id) || self.store.wrong.contains_key(&id) {
+            return Ok(());
+        }
+        let tiered = node.partitions().values().filter(|replica| replica.has_manifest());
+        let logs = BTreeMap::from_iter(tiered.map(|replica| {
+            (replica.log, (replica.replicated.replica.me(), replica.start().0..replica.end().0))
+        }));
+        let state = |id: u32| self.nodes[id as usize].shard.node().store_status(Mono(0)).state;
+        let mut verdict = Ok(());
+        for (log, (me, had)) in before {
+            let Some((_, has)) = logs.get(&log).filter(|(now, _)| *now == me) else { continue };
+            let place = node.partitions()[&log].place();
+            let Some(start) = self.store.logs.get(&place).and_then(|log| log.start) else {
+                continue;
+            };
+            let dropped = had.start.max(start)..had.end.min(has.start);
+            if !dropped.is_empty()
+                && self.store.losses.covers(place, dropped.clone())
+                && node.metadata().feature_level() >= FeatureLevel::CUSTODY
+                && (self.now < at + FIRST_CHECK
+                    || matches!(state(id), StoreState::Empty | StoreState::Unclaimed)
+                        && self.nodes.iter().all(|other| state(other.id) != StoreState::Ready))
+            {
+                let what =
+                    format!("node {id} deleted {dropped:?} of {log}, which the store has lost");
+                verdict = Err(Failure::new(KEPT, what));
+            }
+        }
+        self.looks.entry(KEPT).or_default().judge();
+        self.store.returned.insert(id, Returned { at, logs });
+        verdict
+    }
+}
