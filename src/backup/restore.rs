@@ -36,7 +36,7 @@ pub struct RestoreArgs {
     /// Restore a copy that only reads the object store, as a drill. The source may keep running
     #[arg(long, conflicts_with_all = ["force", "take_over"])]
     read_only: bool,
-    /// With data directories whose object store is lost: restore only the records on their disks
+    /// With one data directory whose object store is lost: restore only the records on its disk
     #[arg(long, conflicts_with_all = ["force", "take_over", "read_only"])]
     local_only: bool,
     /// With data directories: make the result the writer of their object store
@@ -70,10 +70,13 @@ pub fn run(args: &RestoreArgs) -> Result<()> {
         url.is_some() || !args.force,
         "--force applies to an object store: add --take-over URL, or omit it"
     );
+    ensure!(
+        !args.local_only || args.dirs.len() == 1 && source_url.is_none(),
+        "--local-only reads one data directory: restore each node's on its own"
+    );
     if source_url.is_some() {
         let is_alone = args.dirs.len() == 1 && args.take_over.is_none();
         ensure!(is_alone, "an object store is restored alone: omit other sources and --take-over");
-        ensure!(!args.local_only, "--local-only needs data directories, not an object store");
         ensure!(point.offsets.is_empty(), "a recovery point is restored whole: omit --offset");
     }
     let access = match (args.read_only || url.is_none(), args.force) {
@@ -88,7 +91,7 @@ pub fn run(args: &RestoreArgs) -> Result<()> {
     }
     let mut plan = match source_url {
         Some(_) => Plan::from_store(&system, args.until, &target, access)?,
-        None if args.local_only => Plan::from_disks(&system, &args.dirs, &point, &target)?,
+        None if args.local_only => Plan::from_disk(&system, &args.dirs[0], &point, &target)?,
         None => Plan::from_dirs(&system, &args.dirs, &point, &target, access)?,
     };
     // Otherwise damaged files end the copy, before anything is lost.

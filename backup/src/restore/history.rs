@@ -71,10 +71,14 @@ pub(super) fn omit(Found { metadata, logs, source, .. }: &mut Found) {
     }
     if !omitted.is_empty() {
         let omitted = names(omitted);
-        source.notes.push(format!("LOST, since only the object store had them: offsets {omitted}"));
+        source.notes.push(format!(
+            "LOST, since they were uploaded, and this disk lacks them: offsets {omitted}"
+        ));
     }
     if metadata.manifests().next().is_some() {
-        source.notes.push("tiered topics need a new remote.log.storage.url for uploads".into());
+        let advice = "its tiered topics need remote.log.storage.system.enable=true, and a new \
+                      remote.log.storage.url";
+        source.notes.push(advice.into());
     }
 }
 

@@ -15,7 +15,7 @@ use sordini_core::metadata::remote::CutId;
 use sordini_core::seam::NodeId;
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 const READ_ONLY_KEY: &str = "remote.log.storage.read.only";
 
@@ -63,15 +63,11 @@ impl Plan {
         Plan::new(host, found, dirs, point, target)
     }
 
-    /// Plans a restore of only the records that data directories have on their disks, for when
-    /// their object store is lost.
-    pub fn from_disks(
-        host: &dyn Host,
-        dirs: &[PathBuf],
-        point: &Point,
-        target: &Target,
-    ) -> Result<Plan> {
-        if matches!(dirs, [dir] if Manifest::is_in(host.disk(), dir)) {
+    /// Plans a restore of only the records that a data directory has on its disk, for when its
+    /// object store is lost. Of several, the most recent replica would hide those with older records.
+    pub fn from_disk(host: &dyn Host, dir: &Path, point: &Point, target: &Target) -> Result<Plan> {
+        let dirs = &[dir.to_owned()];
+        if Manifest::is_in(host.disk(), dir) {
             return Plan::from_dirs(host, dirs, point, target, Access::ReadOnly);
         }
         let mut found = super::stopped_nodes(host, dirs)?;
