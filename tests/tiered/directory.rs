@@ -96,6 +96,7 @@ fn an_unmounted_directory_is_not_an_empty_one() {
         for request in [put("a/c"), get, list, StoreRequest::Delete { key: "a/b".into() }] {
             let error = store.execute(request).expect_err("a failure");
             assert!(error.kind == StoreErrorKind::Refused && error.detail.contains("mount it"));
+            assert!(error.is_store_gone());
         }
     };
     fs::rename(&root, &away).expect("renamed");

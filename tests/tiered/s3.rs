@@ -186,6 +186,7 @@ fn a_failed_request_is_sent_once_and_explained_without_the_response_body() {
             open(&endpoint, &KEYS, false).expect("it opens").execute(create).expect_err(code);
         let is_explained = error.detail.contains(remedy) && !error.detail.contains(SECRET);
         assert!(error.kind == kind && is_explained, "{error:?}");
+        assert_eq!(error.is_store_gone(), code == "NoSuchBucket", "{error:?}");
     }
 }
 

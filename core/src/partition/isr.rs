@@ -1,8 +1,9 @@
 //! The in-sync replicas of one leadership.
 //!
 //! A follower leaves the ISR when its node is gone, or when it lacks committed records and has not
-//! caught up for `replica.lag.time.max.ms` or is stalled. It joins when it reaches the high
-//! watermark. The ISR informs clients and operators; commits and elections need a majority anyway.
+//! caught up for `replica.lag.time.max.ms` or is stalled, or when it ignores a new log start. It
+//! joins when it reaches the high watermark. The ISR informs clients and operators; commits and
+//! elections need a majority anyway.
 
 use sordini_log::Mono;
 use sordini_mutant::mutant;
@@ -11,6 +12,8 @@ use sordini_raft::consensus::{Follower, Replica, ReplicaId};
 /// Under load a follower is always a little behind. It joins once it has reached a log end that is
 /// no older than this, ms.
 const JOIN_MS: u64 = 500;
+/// A follower that has not responded to a new log start for so many ticks ignores it.
+const SILENT_TICKS: u16 = 20;
 
 /// The voters that follow a leader.
 #[derive(Clone, Debug, Default)]
@@ -70,8 +73,12 @@ impl Isr {
         voters: impl Iterator<Item = Progress<'a>>,
     ) -> bool {
         let positions = (leader.high_watermark(), leader.log().end());
-        let track = |progress: Progress<'_>| {
-            let id = progress.follower.id;
+        let track = |mut progress: Progress<'_>| {
+            let Follower { id, ack, quiet, .. } = *progress.follower;
+            // It keeps offloaded records. On an idle log it would never lag, and yet cannot commit.
+            progress.is_alive &= !(ack.held >= Some(positions.1)
+                && ack.floor < leader.hard().floor
+                && quiet > SILENT_TICKS);
             let known = self.followers.iter().find(|known| known.id == id).copied();
             let mut tracked = known.unwrap_or(Tracked {
                 id,

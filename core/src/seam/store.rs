@@ -72,6 +72,15 @@ pub struct StoreError {
     pub detail: String,
 }
 
+impl StoreError {
+    /// Whether the bucket, container or directory itself is gone. The public kinds are closed, so
+    /// the remedy tells.
+    pub fn is_store_gone(&self) -> bool {
+        let remedies = ["create the bucket,", "create the container,", "; mount it"];
+        self.kind == StoreErrorKind::Refused && remedies.iter().any(|r| self.detail.contains(r))
+    }
+}
+
 /// The result of a request.
 pub type StoreResult = Result<StoreOk, StoreError>;
 

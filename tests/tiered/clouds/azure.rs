@@ -95,7 +95,10 @@ fn an_upload_needs_its_checksum_back_and_errors_have_remedies() {
         (403, "AuthorizationPermissionMismatch", Refused, "Storage Blob Data Contributor"),
         (503, "ServerBusy", Unknown, "throttling"),
     ] {
-        assert_fails(execute(AZURE, create(), (status, "", &error(code))).0, kind, words);
+        let result = execute(AZURE, create(), (status, "", &error(code))).0;
+        let is_gone = result.as_ref().is_err_and(|error| error.is_store_gone());
+        assert_eq!(is_gone, words == "create the container", "{code}");
+        assert_fails(result, kind, words);
     }
 }
 

@@ -308,7 +308,7 @@ fn a_follower_that_returns_to_a_lost_store_keeps_its_records_until_the_move() {
         saved.display(),
         restored.display()
     ));
-    assert!(said.contains("had them: offsets history-0 250 to 259"), "{said}");
+    assert!(said.contains("lacks them: offsets history-0 250 to 259"), "{said}");
     let rescue = start(&restored, &url(&dir.path().join("third")), &[]);
     await_offload(|words| rescue.ok(words));
     assert_eq!(rescue.ok(CONSUME), lines(0..250));
@@ -317,4 +317,37 @@ fn a_follower_that_returns_to_a_lost_store_keeps_its_records_until_the_move() {
     cluster.ok(1, "store move --accept-data-loss --yes", "");
     cluster.ok(1, "cluster check --wait 60", "");
     assert_eq!(cluster.ok(3, CONSUME, ""), lines(260..270));
+}
+
+#[test]
+fn a_paused_follower_keeps_the_records_of_a_deleted_store_and_leaves_the_isr() {
+    let dir = scratch();
+    let [store, aside] = ["store", "aside"].map(|name| dir.path().join(name));
+    let mut cluster = SecuredCluster::found(|_, _| options(&url(&store)));
+    cluster.ok(1, &format!("{CREATE} --replicas 3"), "");
+    cluster.ok(1, "topic alter history --unset local.retention.ms --set min.insync.replicas=3", "");
+    until("all nodes apply it", || {
+        (1..=3).all(|id| !cluster.ok(id, DESCRIBE, "").contains("local.retention"))
+    });
+    cluster.ok(1, PRODUCE, &records(0..250));
+    await_states(|words| cluster.ok(1, words, ""), &["ready"; 3]);
+    let leader = partition(&cluster.ok(1, DESCRIBE, ""))["leader"].as_u64().expect("a node");
+    let (leader, paused) = (leader as usize, leader as usize % 3 + 1);
+    let ok = |words: &str| cluster.ok(leader, words, "");
+    cluster.signal(paused, "-STOP");
+    // A shorter pause is ordinary lag.
+    std::thread::sleep(std::time::Duration::from_secs(6));
+    ok("topic alter history --set local.retention.ms=1");
+    await_offload(ok);
+    fs::rename(&store, &aside).expect("removed");
+    cluster.signal(paused, "-CONT");
+
+    let isr = || partition(&ok(DESCRIBE))["in_sync"].as_array().expect("nodes").len();
+    until("the node keeps its records", || {
+        ok("store status").contains("such as those of history-0 from offset 0")
+    });
+    until("it is not in sync", || isr() == 2);
+    fs::rename(&aside, &store).expect("put back");
+    until("it is in sync", || isr() == 3);
+    cluster.stop(paused);
 }

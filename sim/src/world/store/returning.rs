@@ -15,6 +15,8 @@ use std::ops::Range;
 
 /// For so long a node waits for the result of its first check, even with a fast clock.
 const FIRST_CHECK: Nanos = 2 * SECOND;
+/// For so long it believes that result rather than a peer that is still ready.
+const TRUSTED: Nanos = 20 * SECOND;
 
 /// A process that has started while the cluster's claim was lost.
 #[derive(Clone, Debug, Default)]
@@ -46,7 +48,7 @@ impl World {
         let logs = BTreeMap::from_iter(tiered.map(|replica| {
             (replica.log, (replica.replicated.replica.me(), replica.start().0..replica.end().0))
         }));
-        let state = |id: u32| self.nodes[id as usize].shard.node().store_status(Mono(0)).state;
+        let state = || node.store_status(Mono(0)).state;
         let mut verdict = Ok(());
         for (log, (me, had)) in before {
             let Some((_, has)) = logs.get(&log).filter(|(now, _)| *now == me) else { continue };
@@ -59,8 +61,8 @@ impl World {
                 && self.store.losses.covers(place, dropped.clone())
                 && node.metadata().feature_level() >= FeatureLevel::CUSTODY
                 && (self.now < at + FIRST_CHECK
-                    || matches!(state(id), StoreState::Empty | StoreState::Unclaimed)
-                        && self.nodes.iter().all(|other| state(other.id) != StoreState::Ready))
+                    || matches!(state(), StoreState::Empty | StoreState::Unclaimed)
+                        && self.now < at + TRUSTED)
             {
                 let what =
                     format!("node {id} deleted {dropped:?} of {log}, which the store has lost");

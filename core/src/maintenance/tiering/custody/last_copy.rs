@@ -14,10 +14,12 @@ use sordini_log::Mono;
 /// See the module.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LastCopy {
-    /// When this node last had contact with another.
+    /// When this node last had contact with a majority.
     contact_at: Option<Mono>,
     /// When it regained contact.
     returned_at: Mono,
+    /// From when it waits for a check that began after that.
+    waits_from: Mono,
     /// When it was last ready, by a check that began after its return.
     ready_at: Option<Mono>,
     /// Since when the store has lacked the cluster's history.
@@ -36,15 +38,22 @@ impl LastCopy {
     pub fn on_contact(&mut self, now: Mono) -> bool {
         let was_away = self.contact_at.replace(now).is_none_or(|at| !is_recent(at, now));
         if was_away {
-            (self.returned_at, self.ready_at) = (now, None);
+            (self.returned_at, self.waits_from, self.ready_at) = (now, now, None);
         }
         was_away
+    }
+
+    /// A check from before the return may hang until its timeout, and delays the one that counts.
+    pub fn on_running_check(&mut self, now: Mono, began: Mono) {
+        if began < self.returned_at {
+            self.waits_from = now;
+        }
     }
 
     /// Takes the node's state, and when its last successful check began.
     pub fn observe(&mut self, now: Mono, state: StoreState, seen_at: Option<Mono>, is_gone: bool) {
         use StoreState::*;
-        if is_gone || matches!(state, Empty | Unclaimed | Incomplete) {
+        if is_gone || matches!(state, Empty | Unclaimed) {
             self.lost_at.get_or_insert(now);
         } else if state == Ready && seen_at >= self.lost_at.max(Some(self.returned_at)) {
             (self.ready_at, self.lost_at) = (Some(now), None);
@@ -64,7 +73,7 @@ impl LastCopy {
             // Only this node's URL is wrong. Until then, the peer may have relied on an old check.
             Some(at) if is_peer_ready && at.after_ms(TRUSTED_MS) <= now => None,
             Some(_) => Some(Hold::Lost),
-            None => is_recent(self.returned_at, now).then_some(Hold::Checking),
+            None => is_recent(self.waits_from, now).then_some(Hold::Checking),
         }
     }
 }
@@ -112,8 +121,12 @@ mod tests {
         assert!(paused.on_contact(at(9)));
         paused.observe(at(9), Ready, Some(at(0)), false);
         assert_eq!(paused.hold(at(9), true), Some(Hold::Checking));
-        paused.observe(at(10), Ready, Some(at(0)), true);
-        paused.observe(at(11), Ready, Some(at(9)), false);
-        assert_eq!(paused.hold(at(20), true), Some(Hold::Lost));
+        paused.on_running_check(at(20), at(8));
+        paused.on_running_check(at(24), at(20));
+        assert_eq!(paused.hold(at(24), true), Some(Hold::Checking));
+        assert_eq!(paused.hold(at(25), true), None);
+        paused.observe(at(26), Ready, Some(at(0)), true);
+        paused.observe(at(27), Ready, Some(at(20)), false);
+        assert_eq!(paused.hold(at(40), true), Some(Hold::Lost));
     }
 }

@@ -133,9 +133,23 @@ impl Custody {
         let mut kept = self.ignored.iter().filter_map(|(log, start)| {
             replicas.partitions.get(log).filter(|partition| partition.would_offload(*start))
         });
-        match kept.next().filter(|_| self.state != StoreState::Ready) {
+        match kept.next() {
             Some(first) => format!("{}. It {}", self.detail(), describe_hold(first)),
             None => self.detail(),
+        }
+    }
+
+    fn watch_for_loss(&mut self, replicas: &Replicas, cx: &Context<'_, '_>, state: StoreState) {
+        let (me, now, voters) = (cx.local.me(), cx.now(), replicas.partitions.metadata_replicas());
+        if voters.is_quorum(|id| id.node == me || cx.peers.is_reachable(id.node)) {
+            self.on_contact(now);
+        }
+        if let Some(began) = self.ownership.running_since() {
+            self.last_copy.on_running_check(now, began);
+        }
+        self.last_copy.observe(now, state, self.ownership.seen_at, self.ownership.has_no_bucket);
+        if !self.last_copy.is_lost() {
+            self.ignored.clear();
         }
     }
 
@@ -181,13 +195,7 @@ impl Custody {
         let state = self.assess(&replicas.metadata, cx.local);
         if has_probes && cx.local.is_clustered() {
             self.probes.announce(cx, state);
-        }
-        if self.probes.views(cx.peers).next().is_some() {
-            self.on_contact(now);
-        }
-        self.last_copy.observe(now, state, self.ownership.seen_at, self.ownership.has_no_bucket);
-        if !self.last_copy.is_lost() {
-            self.ignored.clear();
+            self.watch_for_loss(replicas, cx, state);
         }
         let is_new = std::mem::replace(&mut self.state, state) != state;
         self.since = if is_new { now } else { self.since };
@@ -299,9 +307,10 @@ impl Custody {
 
 fn describe_hold(partition: &Partition) -> String {
     format!(
-        "{KEEPS_RECORDS}, such as those of {} from offset {}, and stays out of their ISRs. Before \
+        "{KEEPS_RECORDS}, such as those of {}-{} from offset {}, and stays out of their ISRs. Before \
          `sordini store move` gives them up, stop it and copy its data directory",
         partition.name,
+        partition.place().1,
         partition.start()
     )
 }

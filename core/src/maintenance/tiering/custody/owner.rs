@@ -15,7 +15,7 @@ use crate::metadata::remote::{CutId, Heartbeat, Owner, claim_number};
 use crate::metadata::{FeatureLevel, Metadata, MetadataRecord};
 use crate::replicas::Replicas;
 use crate::replicas::remote::Purpose;
-use crate::seam::store::{StoreErrorKind, StoreOk, StoreRequest, StoreResult};
+use crate::seam::store::{StoreError, StoreErrorKind, StoreOk, StoreRequest, StoreResult};
 use rand_core::Rng;
 use sordini_log::Mono;
 
@@ -77,7 +77,7 @@ enum Next {
     Won(Owner),
     /// The store is not the cluster's.
     Refused(Trouble),
-    /// An earlier check stays trusted.
+    /// An earlier check stays trusted, unless the bucket is gone.
     Failed(String),
 }
 
@@ -95,6 +95,11 @@ impl Ownership {
 
     pub fn deadline(&self) -> Option<Mono> {
         self.running.is_none().then_some(self.due)
+    }
+
+    /// When the running check began.
+    pub fn running_since(&self) -> Option<Mono> {
+        self.running.map(|(began, ..)| began)
     }
 
     /// Has the next check begin as soon as possible.
@@ -146,8 +151,7 @@ impl Ownership {
         if replicas.metadata.store_owner() != Some(own) {
             return self.recheck();
         }
-        self.has_no_bucket = matches!(step, Step::Claims(_))
-            && result.as_ref().is_err_and(|error| error.kind == StoreErrorKind::NotFound);
+        self.has_no_bucket = result.as_ref().is_err_and(StoreError::is_store_gone);
         let next = match result {
             Ok(StoreOk::Keys { keys, has_more }) => self.on_keys(step, keys, has_more),
             Ok(StoreOk::Bytes(bytes)) => self.on_object(replicas, cx, step, Some(&bytes)),
@@ -172,6 +176,7 @@ impl Ownership {
                 let why = format!("cannot reach the object store: {why}");
                 self.failure.report(cx.turn, &why);
                 self.trouble = Some((StoreState::Unreachable, why));
+                self.seen_at.take_if(|_| self.has_no_bucket);
             }
         }
         let is_settled = match &self.trouble {
