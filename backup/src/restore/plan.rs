@@ -64,7 +64,7 @@ impl Plan {
     }
 
     /// Plans a restore of only the records that a data directory has on its disk, for when its
-    /// object store is lost. Of several, the most recent replica would hide those with older records.
+    /// object store is lost. Of several, the most recent replica would hide older records.
     pub fn from_disk(host: &dyn Host, dir: &Path, point: &Point, target: &Target) -> Result<Plan> {
         let dirs = &[dir.to_owned()];
         if Manifest::is_in(host.disk(), dir) {

@@ -155,6 +155,7 @@ impl World {
         let members = rebuilt.as_ref().unwrap_or(&partition.members);
         let counts = |id: ReplicaId| {
             self.is_healthy(majority, id)
+                && !self.may_keep_last_copy(id.node.0 as u32, partition.log)
                 && (rebuilt.is_some()
                     || !may_be_lost
                     || informed.metadata().has_replica(partition, id.node))

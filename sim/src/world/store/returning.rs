@@ -1,6 +1,7 @@
 //! The check `records_kept` on the disks: a node that starts after the store's loss keeps the
 //! offloaded records that it still has.
 
+use super::TieredLog;
 use crate::check::KEPT;
 use crate::failure::Failure;
 use crate::heap::{Nanos, SECOND};
@@ -8,7 +9,7 @@ use crate::store::objects::Kind;
 use crate::world::World;
 use sordini_btree::BTreeMap;
 use sordini_core::base::store_status::StoreState;
-use sordini_core::metadata::FeatureLevel;
+use sordini_core::metadata::{FeatureLevel, PartitionId};
 use sordini_log::{LogId, Mono};
 use sordini_raft::consensus::ReplicaId;
 use std::ops::Range;
@@ -18,7 +19,7 @@ const FIRST_CHECK: Nanos = 2 * SECOND;
 /// For so long it believes that result rather than a peer that is still ready.
 const TRUSTED: Nanos = 20 * SECOND;
 
-/// A process that has started while the cluster's claim was lost.
+/// A process that has started while the store was lost.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Returned {
     at: Nanos,
@@ -30,9 +31,36 @@ impl World {
     /// A process starts.
     pub(in crate::world) fn note_return(&mut self, id: u32) {
         self.store.returned.remove(&id);
-        if self.store.losses.has(Kind::Claim) {
+        if self.is_store_lost() {
             self.store.returned.insert(id, Returned { at: self.now, ..Returned::default() });
         }
+    }
+
+    /// Whether the store is lost, and a replica has records that another has offloaded. It must
+    /// keep them, so no majority can count on it.
+    pub(in crate::world) fn may_keep_last_copy(&self, id: u32, log: LogId) -> bool {
+        let replica = |id: u32| self.nodes[id as usize].shard.node().partitions().get(&log);
+        self.is_store_lost()
+            && replica(id).is_some_and(|own| {
+                let mut others = self.nodes.iter().filter_map(|node| replica(node.id));
+                own.has_manifest() && others.any(|other| own.start() < other.start().min(own.end()))
+            })
+    }
+
+    /// Whether it has neither the claim nor the oldest chunk.
+    fn is_store_lost(&self) -> bool {
+        let oldest = || {
+            let first = |(place, log): (&PartitionId, &TieredLog)| {
+                let mut chunks = self.store.listing.chunks_from(*place, log.start?).iter();
+                Some((*place, chunks.find(|chunk| !chunk.is_gap())?.name))
+            };
+            let all = self.store.logs.iter().filter_map(first);
+            all.min_by_key(|(_, name)| (name.owner, name.seen))
+        };
+        self.store.losses.has(Kind::Claim)
+            && !self.has_claim()
+            && oldest()
+                .is_some_and(|(at, name)| !self.store.bucket.objects.contains_key(&name.key(at)))
     }
 
     /// After a node's turn.
@@ -41,7 +69,7 @@ impl World {
             return Ok(());
         };
         let node = self.nodes[id as usize].shard.node();
-        if self.has_claim() || self.is_keyless(id) || self.store.wrong.contains_key(&id) {
+        if !self.is_store_lost() || self.is_keyless(id) || self.store.wrong.contains_key(&id) {
             return Ok(());
         }
         let tiered = node.partitions().values().filter(|replica| replica.has_manifest());

@@ -2,13 +2,12 @@
 //!
 //! A leader raises the local start only after it has read the chunks back. A node that was down,
 //! paused or cut off hears of it much later, when the store may be lost. So it first checks the
-//! store. If that is lost, it ignores the partition's messages, and thus stays out of the ISR, until
-//! the store is back or `sordini store move` gives the records up. A mere outage is no evidence of a
-//! loss, and must not stop replication.
+//! store. If that is lost, it ignores the partition's messages, and thus stays out of the ISR,
+//! until the store is back or `sordini store move` gives the records up. A mere outage is no
+//! evidence of a loss, and must not stop replication.
 
 use super::GRACE_MS_MAX;
 use super::owner::TRUSTED_MS;
-use crate::base::store_status::StoreState;
 use sordini_log::Mono;
 
 /// See the module.
@@ -20,10 +19,21 @@ pub(super) struct LastCopy {
     returned_at: Mono,
     /// From when it waits for a check that began after that.
     waits_from: Mono,
-    /// When it was last ready, by a check that began after its return.
-    ready_at: Option<Mono>,
+    /// When it last knew of the history, by a check that began after its return.
+    found_at: Option<Mono>,
     /// Since when the store has lacked the cluster's history.
     lost_at: Option<Mono>,
+}
+
+/// Whether the store has what the cluster has uploaded.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) enum History {
+    #[default]
+    Unknown,
+    /// It had the claim or the oldest chunk, in a check that began then.
+    Found(Mono),
+    /// It has neither.
+    Lost,
 }
 
 /// Why a replica keeps records that its partition has offloaded.
@@ -38,7 +48,7 @@ impl LastCopy {
     pub fn on_contact(&mut self, now: Mono) -> bool {
         let was_away = self.contact_at.replace(now).is_none_or(|at| !is_recent(at, now));
         if was_away {
-            (self.returned_at, self.waits_from, self.ready_at) = (now, now, None);
+            (self.returned_at, self.waits_from, self.found_at) = (now, now, None);
         }
         was_away
     }
@@ -50,13 +60,14 @@ impl LastCopy {
         }
     }
 
-    /// Takes the node's state, and when its last successful check began.
-    pub fn observe(&mut self, now: Mono, state: StoreState, seen_at: Option<Mono>, is_gone: bool) {
-        use StoreState::*;
-        if is_gone || matches!(state, Empty | Unclaimed) {
-            self.lost_at.get_or_insert(now);
-        } else if state == Ready && seen_at >= self.lost_at.max(Some(self.returned_at)) {
-            (self.ready_at, self.lost_at) = (Some(now), None);
+    /// Takes the result of the store's last conclusive check.
+    pub fn observe(&mut self, now: Mono, history: History) {
+        match history {
+            History::Lost => _ = self.lost_at.get_or_insert(now),
+            History::Found(began) if began >= self.returned_at => {
+                (self.found_at, self.lost_at) = (Some(now), None);
+            }
+            History::Found(_) | History::Unknown => {}
         }
     }
 
@@ -66,7 +77,7 @@ impl LastCopy {
 
     pub fn hold(&self, now: Mono, is_peer_ready: bool) -> Option<Hold> {
         // Followers that merely lag must not stop a partition together.
-        if self.ready_at.is_some_and(|at| is_recent(at, now)) {
+        if self.found_at.is_some_and(|at| is_recent(at, now)) {
             return None;
         }
         match self.lost_at {
@@ -85,48 +96,46 @@ fn is_recent(at: Mono, now: Mono) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use StoreState::*;
+    use History::*;
 
     fn at(seconds: u64) -> Mono {
         Mono(0).after_ms(seconds * 1000)
     }
 
-    /// A node that has started at 0 s, and has had one state in each second.
-    fn after(states: &[StoreState]) -> LastCopy {
+    /// A node that has started at 0 s, and has had one result in each second.
+    fn after(results: &[History]) -> LastCopy {
         let mut guard = LastCopy::default();
-        for (now, state) in (0..).map(at).zip(states) {
+        for (now, history) in (0..).map(at).zip(results) {
             guard.on_contact(now);
-            guard.observe(now, *state, Some(now), false);
+            guard.observe(now, *history);
         }
         guard
     }
 
     #[test]
     fn only_evidence_of_a_loss_keeps_records_beyond_the_first_check() {
-        assert_eq!(after(&[Checking]).hold(at(1), true), Some(Hold::Checking));
-        assert_eq!(after(&[Checking, Ready]).hold(at(2), false), None);
-        assert_eq!(after(&[Unreachable]).hold(at(9), false), None);
-        assert_eq!(after(&[Empty, Unreachable]).hold(at(99), false), Some(Hold::Lost));
-        assert_eq!(after(&[Empty, Ready, Unreachable]).hold(at(9), false), None);
-        assert_eq!(after(&[Ready, Unclaimed]).hold(at(2), false), None);
-        assert_eq!(after(&[Ready, Unclaimed]).hold(at(9), false), Some(Hold::Lost));
+        let found = Found(at(0));
+        assert_eq!(after(&[Unknown]).hold(at(1), true), Some(Hold::Checking));
+        assert_eq!(after(&[Unknown, found]).hold(at(2), false), None);
+        assert_eq!(after(&[Unknown]).hold(at(9), false), None);
+        assert_eq!(after(&[Lost, Unknown]).hold(at(99), false), Some(Hold::Lost));
+        assert_eq!(after(&[Lost, found, Unknown]).hold(at(9), false), None);
+        assert_eq!(after(&[found, Lost]).hold(at(2), false), None);
+        assert_eq!(after(&[found, Lost]).hold(at(9), false), Some(Hold::Lost));
     }
 
     #[test]
     fn an_old_check_proves_nothing() {
-        assert_eq!(after(&[Empty]).hold(at(59), true), Some(Hold::Lost));
-        assert_eq!(after(&[Empty]).hold(at(60), true), None);
+        assert_eq!(after(&[Lost]).hold(at(59), true), Some(Hold::Lost));
+        assert_eq!(after(&[Lost]).hold(at(60), true), None);
 
-        let mut paused = after(&[Ready]);
+        let mut paused = after(&[Found(at(0))]);
         assert!(paused.on_contact(at(9)));
-        paused.observe(at(9), Ready, Some(at(0)), false);
+        paused.observe(at(9), Found(at(0)));
         assert_eq!(paused.hold(at(9), true), Some(Hold::Checking));
         paused.on_running_check(at(20), at(8));
         paused.on_running_check(at(24), at(20));
         assert_eq!(paused.hold(at(24), true), Some(Hold::Checking));
         assert_eq!(paused.hold(at(25), true), None);
-        paused.observe(at(26), Ready, Some(at(0)), true);
-        paused.observe(at(27), Ready, Some(at(20)), false);
-        assert_eq!(paused.hold(at(40), true), Some(Hold::Lost));
     }
 }

@@ -139,7 +139,7 @@ impl Custody {
         }
     }
 
-    fn watch_for_loss(&mut self, replicas: &Replicas, cx: &Context<'_, '_>, state: StoreState) {
+    fn watch_for_loss(&mut self, replicas: &Replicas, cx: &Context<'_, '_>) {
         let (me, now, voters) = (cx.local.me(), cx.now(), replicas.partitions.metadata_replicas());
         if voters.is_quorum(|id| id.node == me || cx.peers.is_reachable(id.node)) {
             self.on_contact(now);
@@ -147,7 +147,7 @@ impl Custody {
         if let Some(began) = self.ownership.running_since() {
             self.last_copy.on_running_check(now, began);
         }
-        self.last_copy.observe(now, state, self.ownership.seen_at, self.ownership.has_no_bucket);
+        self.last_copy.observe(now, self.ownership.history);
         if !self.last_copy.is_lost() {
             self.ignored.clear();
         }
@@ -195,7 +195,7 @@ impl Custody {
         let state = self.assess(&replicas.metadata, cx.local);
         if has_probes && cx.local.is_clustered() {
             self.probes.announce(cx, state);
-            self.watch_for_loss(replicas, cx, state);
+            self.watch_for_loss(replicas, cx);
         }
         let is_new = std::mem::replace(&mut self.state, state) != state;
         self.since = if is_new { now } else { self.since };
@@ -307,8 +307,8 @@ impl Custody {
 
 fn describe_hold(partition: &Partition) -> String {
     format!(
-        "{KEEPS_RECORDS}, such as those of {}-{} from offset {}, and stays out of their ISRs. Before \
-         `sordini store move` gives them up, stop it and copy its data directory",
+        "{KEEPS_RECORDS}, such as those of {}-{} from offset {}, and stays out of their ISRs. \
+         Before `sordini store move` gives them up, stop it and copy its data directory",
         partition.name,
         partition.place().1,
         partition.start()
