@@ -47,6 +47,14 @@ impl World {
             })
     }
 
+    /// Whether that is so for any replica.
+    pub(in crate::world) fn has_kept_last_copy(&self) -> bool {
+        self.nodes.iter().any(|node| {
+            let mut logs = node.shard.node().partitions().values().map(|replica| replica.log);
+            logs.any(|log| self.may_keep_last_copy(node.id, log))
+        })
+    }
+
     /// Whether it has neither the claim nor the oldest chunk.
     fn is_store_lost(&self) -> bool {
         let oldest = || {
