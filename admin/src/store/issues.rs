@@ -4,7 +4,9 @@ use super::survey::StoreSurvey;
 use crate::output::count;
 use crate::remedy::{Action, Remedy};
 use serde::Serialize;
-use sordini_core::base::store_status::{Finding, FindingKind, StoreState, StoreStatus};
+use sordini_core::base::store_status::{
+    Finding, FindingKind, KEEPS_RECORDS, StoreState, StoreStatus,
+};
 use sordini_core::metadata::is_internal;
 use sordini_core::metadata::remote::CUT_PREFIX;
 use std::collections::BTreeMap;
@@ -112,6 +114,11 @@ fn nodes(survey: &StoreSurvey, issues: &mut Issues) {
         let issue = Issue::of_node("store_unusable", status.node, &what);
         issues.add(is_problem, Issue { remedy, ..issue });
     }
+    let is_keeping = |one: &&StoreStatus| one.state == Ready && one.detail.contains(KEEPS_RECORDS);
+    for status in survey.statuses.iter().filter(is_keeping) {
+        let what = status.detail.trim_start_matches("it ");
+        issues.add(false, Issue::of_node("last_copy", status.node, what));
+    }
     for (node, why) in &survey.silent {
         let what = format!("has not reported on the object store: {why}");
         issues.add(false, Issue::of_node("store_unknown", *node, &what));
@@ -147,8 +154,8 @@ fn objects(status: &StoreStatus, down: &[i32], issues: &mut Issues) {
                 let mut what =
                     format!("lacks offsets {from} to {last} in the store: {detail}. {advice}");
                 if !down.is_empty() {
-                    what += ". A node that is down may have them, and delete them when it starts: \
-                             first copy its data directory, for `sordini restore --local-only`";
+                    what += ". A node that is down may have them: before a skip, copy its data \
+                             directory, for `sordini restore --local-only`";
                 }
                 (Some(remedy), what)
             }
@@ -265,6 +272,14 @@ mod tests {
             finding(FindingKind::StalePartition, 20, 20),
         ];
         assert_eq!(kinds(&survey), ["recovery_point_old lost_chunk", "stale_partition left_over"]);
+    }
+
+    #[test]
+    fn a_node_that_keeps_a_last_copy_is_named() {
+        let mut survey = cluster([Ready; 3]);
+        survey.statuses[2].detail = format!("it {KEEPS_RECORDS}");
+        assert_eq!(kinds(&survey), ["", "last_copy"]);
+        assert_eq!(judge(&survey).warnings[0].message, format!("node 3 {KEEPS_RECORDS}"));
     }
 
     #[test]

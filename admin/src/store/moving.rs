@@ -107,7 +107,7 @@ pub fn run(args: &MoveArgs) -> Result<()> {
     session.finish(plan, outcome, "the cluster now owns this store")
 }
 
-/// While the cluster owns its store, a follower that was away trims its log to its leader's.
+/// Once records are given up, a follower that was away trims its log to its leader's.
 pub(super) fn warn_of_other_copies(survey: &StoreSurvey) {
     let silent = survey.down.iter().chain(survey.failures.iter().map(|(node, _)| node));
     let keeping = survey.statuses.iter().filter(|status| status.detail.contains(KEEPS_RECORDS));

@@ -1400,6 +1400,21 @@ pub const MUTANTS: &[Mutant] = &[
         change: "a returning replica deletes offloaded records that the store has lost",
         known_from: "Sordini 9c382412",
     },
+    Mutant {
+        id: "O49",
+        change: "a returning replica trusts a chunk whose footer is intact",
+        known_from: "Sordini 95916d16",
+    },
+    Mutant {
+        id: "O50",
+        change: "a replica trusts its leader's old read of a chunk after a pause",
+        known_from: "Sordini 95916d16",
+    },
+    Mutant {
+        id: "O51",
+        change: "the balancer replaces a node that keeps the last copy of offloaded records",
+        known_from: "Sordini 95916d16",
+    },
 ];
 
 impl Mutant {

@@ -12,7 +12,7 @@ pub(crate) use codec::{enums, numbered, put_fields, structs, take_fields};
 /// In the detail of a lost chunk, it makes `sordini store skip` require `--force`.
 pub const UNSAFE_SKIP: &str = "a skip may lose intact records";
 
-/// In the detail of a node, it makes `sordini store move` name that node.
+/// In the detail of a node, it makes the commands of `sordini store` name that node.
 pub const KEEPS_RECORDS: &str = "may have the last copy of offloaded records";
 
 /// The number of the tagged field, far above those that Kafka assigns.

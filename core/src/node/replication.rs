@@ -236,11 +236,8 @@ impl Node {
     /// Routes a message of another replica.
     pub(super) fn receive(&mut self, ctx: &mut TurnContext<'_>, inbound: Inbound) {
         let (node, log, awaited) = (inbound.from, inbound.log, self.maintenance.pending_request());
-        let Node { replicas, maintenance, local, peers, .. } = self;
-        if let Some(partition) = replicas.partitions.get(&log)
-            && let Some(start) = partition.offloaded_by(&inbound.message.body)
-            && maintenance.tiering.custody.ignores(replicas, (local, peers), ctx, (log, start))
-        {
+        let (Lent { tiering, replicas, .. }, cx) = self.lend(ctx);
+        if tiering.ignores(replicas, &cx, &inbound) {
             return; // the sender repeats it
         }
         match self.replicas.on_message(

@@ -16,11 +16,16 @@ impl Node {
     /// This node's view of the store, without what takes a look at every partition.
     pub fn store_status(&self, now: Mono) -> StoreStatus {
         let (tiering, replicas) = (&self.maintenance.tiering, &self.replicas);
+        let detail = match (tiering.custody.detail(), tiering.last_copies.report(replicas)) {
+            (detail, None) => detail,
+            (detail, Some(kept)) if detail.is_empty() => format!("it {kept}"),
+            (detail, Some(kept)) => format!("{detail}. It {kept}"),
+        };
         let mut status = StoreStatus {
             node: self.local.me().0,
             is_controller: replicas.is_controller(),
             state: tiering.custody.state(),
-            detail: tiering.custody.report(replicas),
+            detail,
             claim: replicas.metadata.store_owner().unwrap_or_default().number,
             detects_copies: replicas.metadata.feature_level() >= FeatureLevel::CUSTODY,
             point_age_ms: tiering.cuts.age_ms(replicas, now),

@@ -83,6 +83,8 @@ pub struct Partition {
     start_durable: Offset,
     /// What is in the object store, if it is or was tiered.
     remote: Option<Box<remote::RemoteRange>>,
+    /// With tiered storage: the number of the contact with its leader in which it last followed it.
+    pub(crate) followed_in: u32,
 }
 
 /// Which partition it is.
@@ -142,6 +144,7 @@ impl Partition {
             leadership: None,
             traffic: Traffic::default(),
             requests: 0,
+            followed_in: 0,
             inherited: Offset(0),
             undoable_from: Offset(0),
             lacks: None,

@@ -71,14 +71,10 @@ impl Partition {
         self.across_tiers(self.start_durable)
     }
 
-    /// Whether a local start would remove records from this replica that stay in the log.
-    pub(crate) fn would_offload(&self, start: Offset) -> bool {
-        self.remote.as_ref().is_some_and(|tier| self.start.max(tier.start) < start.min(self.end()))
-    }
-
-    /// The local start that a message of another replica sets, if that offloads records.
+    /// The end of the records that a message of another replica has this one delete, although they
+    /// stay in the log.
     pub(crate) fn offloaded_by(&self, body: &Body) -> Option<Offset> {
-        self.remote.as_ref()?;
+        let start = self.remote.as_ref()?.start.max(self.start);
         let floor = match body {
             Body::Append(append) if append.first && !self.replicated.replica.continues(append) => {
                 append.floor.max(append.span.from)
@@ -87,7 +83,7 @@ impl Partition {
             Body::Appended { ack, .. } | Body::Synced(ack) => ack.floor,
             _ => return None,
         };
-        Some(Offset(floor)).filter(|start| self.would_offload(*start))
+        Some(Offset(floor).min(self.end())).filter(|end| start < *end)
     }
 
     pub(crate) fn follow_manifest(

@@ -94,6 +94,13 @@ impl Partitions {
         &mut self.all
     }
 
+    /// A replica has followed its leader in this contact. No checkpoint records that.
+    pub(crate) fn note_followed(&mut self, log: LogId, contact: u32) {
+        if let Some(partition) = self.tracked().get_mut_unmarked(&log) {
+            partition.followed_in = contact;
+        }
+    }
+
     /// The logs that have changed since the last checkpoint began.
     pub(super) fn dirty(&self) -> &BTreeSet<LogId> {
         self.all.dirty()

@@ -32,6 +32,7 @@ impl Fault for Pause {
     fn mend(&self, world: &mut World, hit: &mut Hit) {
         world.nodes[hit.node as usize].paused -= 1;
         world.prolong_store_trouble(hit.memo);
+        world.note_resumption(hit.node, hit.memo);
         world.wake(hit.node);
     }
 }

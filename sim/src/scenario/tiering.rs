@@ -89,13 +89,19 @@ fn last_copies(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
             draft.fault(kind, times, (500, shape.span_s), "500ms..2s", own);
         }
     }
-    // A follower misses an offload, and returns to an empty store.
+    // A follower misses an offload, and returns to a store that has lost chunks, or everything.
     if shape.replicas > 2 && shape.allows("process_crash") && chance.odds(1, 8) {
         let at = 1000 + chance.below(1000);
         let crash = keys!(kind = "process_crash", where = "follower", mend = "1200ms");
         draft.faults.push(crash.and(keys!(when = format!("{at}ms"))));
-        let loss = keys!(kind = "store_loses", what = "everything", which = "all");
-        draft.faults.push(loss.and(keys!(then = "remedied", when = format!("{}ms", at + 1000))));
+        let loss = match at % 4 {
+            0 => keys!(what = "everything", which = "all"),
+            1 => keys!(what = "chunk", which = "all"),
+            2 => keys!(what = "chunk", which = "all", how = "corrupt"),
+            _ => keys!(what = "chunk", which = "oldest"),
+        };
+        let when = format!("{}ms", at + 1000);
+        draft.faults.push(loss.and(keys!(kind = "store_loses", then = "remedied", when = when)));
     }
 }
 

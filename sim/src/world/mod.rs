@@ -453,7 +453,8 @@ impl World {
     }
 
     /// Steps until `done` says so; an error of `check` if that takes longer than `limit`.
-    /// A wait for `liveness` starts over if the operator is asked to enlarge a full disk.
+    /// A wait for `liveness` starts over if the operator is asked to enlarge a full disk. That
+    /// and a wait for convergence also do if the operator is asked to put a lost chunk back.
     pub fn run_until(
         &mut self,
         limit: Nanos,
@@ -470,6 +471,11 @@ impl World {
                 let what = format!("{what} did not happen between {from} ms and {to} ms: {stuck}");
                 if check == "liveness" && self.add_requested_space()? {
                     self.ledger.tolerates("a wait until a full disk is enlarged", true);
+                    end = self.now.saturating_add(limit);
+                    continue;
+                }
+                if matches!(check, "liveness" | "converged") && self.put_back_kept_chunks() {
+                    self.ledger.tolerates("a wait until a lost chunk is put back", true);
                     end = self.now.saturating_add(limit);
                     continue;
                 }

@@ -351,3 +351,43 @@ fn a_paused_follower_keeps_the_records_of_a_deleted_store_and_leaves_the_isr() {
     until("it is in sync", || isr() == 3);
     cluster.stop(paused);
 }
+
+#[test]
+fn a_follower_that_returns_to_a_corrupt_chunk_keeps_its_records_until_the_skip() {
+    let store = scratch();
+    // The tails of a point could rebuild the chunk.
+    let keys = [options(&url(store.path())), vec![NO_POINTS.into()]].concat();
+    let mut cluster = SecuredCluster::found(|_, _| keys.clone());
+    cluster.ok(1, &format!("{CREATE} --replicas 3"), "");
+    cluster.ok(1, "topic alter history --unset local.retention.ms --set min.insync.replicas=3", "");
+    until("all nodes apply it", || {
+        (1..=3).all(|id| !cluster.ok(id, DESCRIBE, "").contains("local.retention"))
+    });
+    cluster.ok(1, PRODUCE, &records(0..250));
+    await_states(|words| cluster.ok(1, words, ""), &["ready"; 3]);
+    cluster.stop(3);
+    cluster.ok(1, "topic alter history --set local.retention.ms=1 --set min.insync.replicas=1", "");
+    await_offload(|words| cluster.ok(1, words, ""));
+    // Without a leader, no merge replaces the chunks meanwhile.
+    (1..=2).for_each(|id| cluster.stop(id));
+    let is_first = |path: &PathBuf| path.to_string_lossy().contains("/00000000000000000000-");
+    for path in chunks(store.path()).into_iter().filter(is_first) {
+        let mut bytes = fs::read(&path).expect("read");
+        bytes[100] ^= 1;
+        fs::write(&path, bytes).expect("written");
+    }
+    cluster.start_all(|_, _| keys.clone());
+
+    let ok = |words: &str| cluster.ok(1, words, "");
+    until("the node keeps its records", || {
+        let status = ok("store status");
+        status.contains("warning: node 3 may have the last copy") && status.contains("is corrupt")
+    });
+    let isr = || partition(&ok(DESCRIBE))["in_sync"].as_array().expect("nodes").len();
+    until("it is not in sync", || isr() == 2);
+    until("the skip names the node", || {
+        let out = cluster.run(1, "store skip history --offset 0 --yes", "");
+        out.status.success() && text(&out.stderr).contains("node 3 was away")
+    });
+    until("it is in sync", || isr() == 3);
+}

@@ -13,6 +13,7 @@ impl Tiering {
         self.uploads.invariants(pending);
         self.merges.invariants(pending);
         self.rechecks.invariants(pending);
+        self.last_copies.invariants(pending);
         self.salvage.invariants(pending);
         self.follower.invariants(pending);
         self.sweeper.invariants(pending);

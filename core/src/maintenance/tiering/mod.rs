@@ -7,6 +7,7 @@ mod batch;
 mod custody;
 mod cuts;
 mod invariants;
+mod last_copy;
 mod leader;
 mod markers;
 mod merge;
@@ -63,6 +64,7 @@ pub(crate) enum Output {
 pub(crate) struct Tiering {
     pub cuts: Cuts,
     pub custody: Custody,
+    pub last_copies: last_copy::LastCopies,
     inherited: Inherited,
     follower: cuts::Follower,
     uploads: Uploads,
@@ -102,6 +104,9 @@ impl Tiering {
         }
         let settings = &cx.local.config.remote;
         self.custody.flush(replicas, cx, &mut out);
+        if settings.is_enabled {
+            self.last_copies.flush(replicas, cx);
+        }
         if settings.is_writable() {
             let count = cx.local.limits.scan_items_max;
             for log in self.scan.next(&replicas.partitions, count, now, settings.interval_ms) {
@@ -217,6 +222,7 @@ impl Tiering {
             }
             Some(Purpose::Scrub(epoch, n)) => self.cuts.on_scrub(replicas, cx, (epoch, n), result),
             Some(Purpose::Recheck(log)) => self.on_recheck(replicas, cx, log, &result),
+            Some(Purpose::LastCopy(log)) => self.on_last_copy_read(replicas, cx, log, result),
             Some(Purpose::Merge(log)) => {
                 self.merges.on_store(replicas, cx, &mut self.uploads, log, result)
             }

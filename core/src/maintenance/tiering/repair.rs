@@ -130,7 +130,7 @@ impl Tiering {
         last_segment_end(replicas, log, found.min(wanted))
     }
 
-    /// A client cannot read a chunk. The controller's scrub might take months to come across it.
+    /// This node cannot read a chunk. The controller's scrub might take months to come across it.
     pub(super) fn report_unreadable(
         &mut self,
         replicas: &Replicas,

@@ -165,6 +165,7 @@ fn all() -> Vec<Frame> {
                 bytes: u64::MAX,
                 is_outrun: true,
                 is_stalled: true,
+                awaits_chunks: true,
                 ..Default::default()
             }],
             node: Some(NodeReport { free_bytes: 1 << 40, errors: 3, ..Default::default() }),

@@ -33,6 +33,8 @@ pub(crate) enum Purpose {
     Scrub(Epoch, u64),
     /// The check of a chunk of this log, before its local segments go.
     Recheck(LogId),
+    /// The same by a replica that was away.
+    LastCopy(LogId),
     /// The check of a chunk of this log, before it replaces others.
     Readback(LogId),
     /// The download of a small chunk of this log.
@@ -89,6 +91,7 @@ impl Purpose {
         match self {
             Purpose::Upload(log)
             | Purpose::Recheck(log)
+            | Purpose::LastCopy(log)
             | Purpose::Readback(log)
             | Purpose::Read(Part { log, .. })
             | Purpose::Cut(CutTask::Tail(log)) => Sharer::Log(log),
@@ -275,7 +278,10 @@ impl StoreTasks {
             Ok(_) => self.counts.bytes_written += bytes,
             // These ask whether an object exists.
             Err(StoreError { kind: StoreErrorKind::NotFound, .. })
-                if matches!(purpose, Purpose::Owner | Purpose::Custody(_)) => {}
+                if matches!(
+                    purpose,
+                    Purpose::Owner | Purpose::Custody(_) | Purpose::LastCopy(_)
+                ) => {}
             Err(error) => self.counts.errors += u64::from(error.kind != StoreErrorKind::Exists),
         }
     }

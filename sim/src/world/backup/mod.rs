@@ -227,17 +227,7 @@ impl Trial<'_> {
             let within = world.scenario.checks.converged_within;
             world.converge_with_operator(within)?;
             world.lively = false;
-            let catch_up = |world: &mut World| {
-                world.await_with_space("liveness", "the catch-up of all replicas", World::is_level)
-            };
-            match catch_up(world) {
-                // No operator moves the store before a tool runs, so this one puts it back.
-                Err(failure) if failure.check == "liveness" && world.has_kept_last_copy() => {
-                    world.store.recover();
-                    catch_up(world)
-                }
-                result => result,
-            }
+            world.await_with_space("liveness", "the catch-up of all replicas", World::is_level)
         })
     }
 

@@ -3,6 +3,7 @@
 use super::settings::Settings;
 use super::timeline::{PERIOD, State};
 use super::{CALM, LEADERS, NOTICE, REACTION};
+use crate::check::KEPT;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::world::{Node, World};
@@ -22,16 +23,23 @@ pub(super) struct Fitness {
     /// When the cluster last started without any earlier process.
     started_at: Nanos,
     lost: BTreeSet<NodeId>,
+    /// Since when nodes have kept the last copy of records, with no fault but the store's.
+    keeping: BTreeMap<u32, Nanos>,
     /// Since when logs have had a leader without the store, and an in-sync follower with it.
     misled: BTreeMap<(LogId, u32), Nanos>,
 }
 
 impl World {
     /// A node is lost only once the cluster has run for the timeout, and stays so while it is down.
+    /// One that is behind because it keeps the last copy of records is not lost.
     pub(super) fn judge_losses(&mut self) -> Result<(), Failure> {
         let running = self.nodes.iter().filter(|node| node.up);
         let processes: BTreeSet<(u32, u32)> = running.map(|node| (node.id, node.life)).collect();
+        let is_calm = self.has_only_store_faults();
+        let keeping = Vec::from_iter(self.nodes_with_last_copy().filter(|_| is_calm));
         let (fitness, now) = (&mut self.balancing.fitness, self.now);
+        let since = |id: u32| (id, *fitness.keeping.get(&id).unwrap_or(&now));
+        fitness.keeping = keeping.into_iter().map(since).collect();
         if !processes.iter().any(|process| fitness.processes.contains(process)) {
             fitness.started_at = now;
         }
@@ -53,6 +61,13 @@ impl World {
                 format!("node {} is lost {} ms after all nodes started", node.0, uptime / MS);
             return Err(Failure::new(CALM, what));
         }
+        if let Some(node) = lost.difference(&fitness.lost).next()
+            && let Some(since) = fitness.keeping.get(&(node.0 as u32))
+            && now > since + settings.timeout / 2 + REACTION
+        {
+            let what = format!("node {} is lost, although it keeps the last copy", node.0);
+            return Err(Failure::new(KEPT, what));
+        }
         for node in fitness.lost.difference(&lost).filter(|n| metadata.nodes().contains_key(*n)) {
             if timeline.had_one_controller(now, REACTION)
                 && timeline.was(node.0 as u32, State::Down, now, NOTICE)
@@ -65,12 +80,16 @@ impl World {
         Ok(())
     }
 
+    fn has_only_store_faults(&self) -> bool {
+        self.active_faults(0).all(|(name, _)| name.starts_with("store_"))
+    }
+
     /// A leader that says that it cannot use the store hands over to a follower that can.
     pub(super) fn judge_tiered_leaders(&mut self) -> Result<(), Failure> {
         let has_store = |node: &Node| {
             node.shard.node().store_status(node.clock.mono(self.now)).state == StoreState::Ready
         };
-        let is_calm = self.active_faults(0).all(|(name, _)| name.starts_with("store_"));
+        let is_calm = self.has_only_store_faults();
         let is_well = |node: &&Node| is_calm && node.listening;
         let able = self.nodes.iter().filter(is_well).filter(|node| has_store(node));
         let able: Vec<NodeId> = able.map(|node| NodeId(node.id as i32)).collect();

@@ -55,7 +55,7 @@ impl World {
         if self.store.owner > claim { self.clean_store() } else { Ok(()) }
     }
 
-    pub(super) fn has_claim(&self) -> bool {
+    fn has_claim(&self) -> bool {
         self.store.intact(&Owner::key(self.store.owner)).is_some()
     }
 

@@ -1,112 +1,172 @@
-//! The check `records_kept` on the disks: a node that starts after the store's loss keeps the
-//! offloaded records that it still has.
+//! The check `records_kept` on the disks: a node that was away keeps the offloaded records whose
+//! chunk was lost meanwhile.
 
-use super::TieredLog;
+use super::Trouble;
 use crate::check::KEPT;
 use crate::failure::Failure;
-use crate::heap::{Nanos, SECOND};
-use crate::store::objects::Kind;
-use crate::world::World;
+use crate::heap::{MS, Nanos};
+use crate::store::objects;
+use crate::world::{Actor, Node, World};
 use sordini_btree::BTreeMap;
-use sordini_core::base::store_status::StoreState;
-use sordini_core::metadata::{FeatureLevel, PartitionId};
+use sordini_core::base::store_status::KEEPS_RECORDS;
+use sordini_core::metadata::FeatureLevel;
+use sordini_core::metadata::remote::Chunk;
+use sordini_core::partition::Partition;
 use sordini_log::{LogId, Mono};
 use sordini_raft::consensus::ReplicaId;
 use std::ops::Range;
 
-/// For so long a node waits for the result of its first check, even with a fast clock.
-const FIRST_CHECK: Nanos = 2 * SECOND;
-/// For so long it believes that result rather than a peer that is still ready.
-const TRUSTED: Nanos = 20 * SECOND;
+/// A shorter pause is ordinary lag, ms.
+const AWAY_MS: u64 = 5000;
+/// For so long a node waits for the store or the metadata, with a correct clock and a fast one.
+const WAIT: (Nanos, Nanos) = (4500 * MS, 500 * MS);
 
-/// A process that has started while the store was lost.
+/// A node that has returned while offloaded chunks were lost.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Returned {
     at: Nanos,
+    /// By key: those that have been lost ever since, and their offloaded offsets.
+    lost: BTreeMap<String, (LogId, Range<u64>)>,
     /// The offsets of its replicas after its last turn.
     logs: BTreeMap<LogId, (ReplicaId, Range<u64>)>,
+}
+
+fn overlap(a: &Range<u64>, b: &Range<u64>) -> Range<u64> {
+    a.start.max(b.start)..a.end.min(b.end)
+}
+
+fn offsets(replica: &Partition) -> Range<u64> {
+    replica.start().0..replica.end().0
 }
 
 impl World {
     /// A process starts.
     pub(in crate::world) fn note_return(&mut self, id: u32) {
         self.store.returned.remove(&id);
-        if self.is_store_lost() {
-            self.store.returned.insert(id, Returned { at: self.now, ..Returned::default() });
+        let lost = self.lost_offloaded_chunks();
+        if !lost.is_empty() {
+            let logs = self.offsets_on(id);
+            self.store.returned.insert(id, Returned { at: self.now, lost, logs });
         }
     }
 
-    /// Whether the store is lost, and a replica has records that another has offloaded. It must
-    /// keep them, so no majority can count on it.
+    /// A process goes on that was paused since then.
+    pub(crate) fn note_resumption(&mut self, id: u32, since: Nanos) {
+        if self.now > since + self.ledger.latest(AWAY_MS) {
+            self.note_return(id);
+        }
+    }
+
+    /// Whether a replica has offloaded records whose chunk is lost, or seems so to its node. It
+    /// must keep them, so no majority can count on it.
     pub(in crate::world) fn may_keep_last_copy(&self, id: u32, log: LogId) -> bool {
-        let replica = |id: u32| self.nodes[id as usize].shard.node().partitions().get(&log);
-        self.is_store_lost()
-            && replica(id).is_some_and(|own| {
-                let mut others = self.nodes.iter().filter_map(|node| replica(node.id));
-                own.has_manifest() && others.any(|other| own.start() < other.start().min(own.end()))
-            })
+        let Some(own) = self.replica_on(id, log) else { return false };
+        let faults = self.store.faults.values().filter(|f| f.node.is_none_or(|node| node == id));
+        let is_deceived = faults
+            .flat_map(|fault| &fault.troubles)
+            .any(|trouble| matches!(trouble, Trouble::Missing | Trouble::Flipped | Trouble::Short));
+        let has = |chunk: &Range<u64>| !overlap(chunk, &offsets(own)).is_empty();
+        self.offloaded_chunks(own)
+            .any(|(key, chunk)| has(&chunk) && (is_deceived || self.is_damaged(&key)))
     }
 
-    /// Whether that is so for any replica.
-    pub(in crate::world) fn has_kept_last_copy(&self) -> bool {
-        self.nodes.iter().any(|node| {
-            let mut logs = node.shard.node().partitions().values().map(|replica| replica.log);
-            logs.any(|log| self.may_keep_last_copy(node.id, log))
-        })
-    }
-
-    /// Whether it has neither the claim nor the oldest chunk.
-    fn is_store_lost(&self) -> bool {
-        let oldest = || {
-            let first = |(place, log): (&PartitionId, &TieredLog)| {
-                let mut chunks = self.store.listing.chunks_from(*place, log.start?).iter();
-                Some((*place, chunks.find(|chunk| !chunk.is_gap())?.name))
-            };
-            let all = self.store.logs.iter().filter_map(first);
-            all.min_by_key(|(_, name)| (name.owner, name.seen))
+    /// The nodes that say that they keep the records of a lost chunk.
+    pub(in crate::world) fn nodes_with_last_copy(&self) -> impl Iterator<Item = u32> {
+        let nodes = self.nodes.iter().filter(|_| self.store.losses.has(objects::Kind::Chunk));
+        let says_so = |node: &&Node| {
+            node.up && node.shard.node().store_status(Mono(0)).detail.contains(KEEPS_RECORDS)
         };
-        self.store.losses.has(Kind::Claim)
-            && !self.has_claim()
-            && oldest()
-                .is_some_and(|(at, name)| !self.store.bucket.objects.contains_key(&name.key(at)))
+        nodes.filter(says_so).map(|node| node.id)
+    }
+
+    /// After the faults, the operator puts back the lost chunks of which a node says that it has
+    /// the last copy. Returns whether there was one.
+    pub(in crate::world) fn put_back_kept_chunks(&mut self) -> bool {
+        let keeping = Vec::from_iter(self.nodes_with_last_copy());
+        let mut kept = self.lost_offloaded_chunks();
+        kept.retain(|_, (log, chunk)| {
+            let mut replicas = keeping.iter().filter_map(|id| self.replica_on(*id, *log));
+            !self.stormy && replicas.any(|own| !overlap(chunk, &offsets(own)).is_empty())
+        });
+        for key in kept.keys() {
+            self.tell(Actor::World, || format!("the operator puts {key} back"));
+            self.store.put_back(key);
+        }
+        !kept.is_empty()
     }
 
     /// After a node's turn.
     pub(in crate::world) fn check_returned(&mut self, id: u32) -> Result<(), Failure> {
-        let Some(Returned { at, logs: before }) = self.store.returned.remove(&id) else {
+        let Some(Returned { at, mut lost, logs: before }) = self.store.returned.remove(&id) else {
             return Ok(());
         };
-        let node = self.nodes[id as usize].shard.node();
-        if !self.is_store_lost() || self.is_keyless(id) || self.store.wrong.contains_key(&id) {
+        lost.retain(|key, _| self.is_damaged(key) && self.store.listed.1.contains(key));
+        if lost.is_empty() || self.is_keyless(id) || self.store.wrong.contains_key(&id) {
             return Ok(());
         }
-        let tiered = node.partitions().values().filter(|replica| replica.has_manifest());
-        let logs = BTreeMap::from_iter(tiered.map(|replica| {
-            (replica.log, (replica.replicated.replica.me(), replica.start().0..replica.end().0))
-        }));
-        let state = || node.store_status(Mono(0)).state;
-        let mut verdict = Ok(());
-        for (log, (me, had)) in before {
-            let Some((_, has)) = logs.get(&log).filter(|(now, _)| *now == me) else { continue };
-            let place = node.partitions()[&log].place();
-            let Some(start) = self.store.logs.get(&place).and_then(|log| log.start) else {
-                continue;
-            };
-            let dropped = had.start.max(start)..had.end.min(has.start);
-            if !dropped.is_empty()
-                && self.store.losses.covers(place, dropped.clone())
-                && node.metadata().feature_level() >= FeatureLevel::CUSTODY
-                && (self.now < at + FIRST_CHECK
-                    || matches!(state(), StoreState::Empty | StoreState::Unclaimed)
-                        && self.now < at + TRUSTED)
-            {
-                let what =
-                    format!("node {id} deleted {dropped:?} of {log}, which the store has lost");
-                verdict = Err(Failure::new(KEPT, what));
-            }
+        let (logs, metadata) =
+            (self.offsets_on(id), self.nodes[id as usize].shard.node().metadata());
+        // An outage must not stop replication for longer.
+        let must_wait = self.now < at + if self.ledger.ahead_ms <= 10 { WAIT.0 } else { WAIT.1 };
+        let can_read = !self.was_store_troubled(at)
+            && self.store.link.busy_at < Some(at)
+            && self.store.losses.failing.is_empty();
+        let must_keep =
+            metadata.feature_level() >= FeatureLevel::CUSTODY && (can_read || must_wait);
+        let deleted = |(key, (log, chunk)): (&String, &(LogId, Range<u64>))| {
+            let ((was, had), (is, has)) = (before.get(log)?, logs.get(log)?);
+            let (place, name) = objects::name_of(key)?;
+            let start = had.start.max(self.store.logs.get(&place)?.start?);
+            let deleted = overlap(chunk, &(start..had.end.min(has.start)));
+            let manifest = metadata.manifest(place);
+            let could_know = manifest.is_some_and(|own| own.object(name).is_some())
+                || manifest.is_none_or(|own| own.end <= name.base) && must_wait;
+            (was == is && could_know && !deleted.is_empty())
+                .then(|| format!("node {id} deleted {deleted:?} of {log}, although {key} is lost"))
+        };
+        if let Some(what) = lost.iter().filter(|_| must_keep).find_map(deleted) {
+            return Err(Failure::new(KEPT, what));
         }
         self.looks.entry(KEPT).or_default().judge();
-        self.store.returned.insert(id, Returned { at, logs });
-        verdict
+        self.store.returned.insert(id, Returned { at, lost, logs });
+        Ok(())
+    }
+
+    fn replica_on(&self, id: u32, log: LogId) -> Option<&Partition> {
+        self.nodes[id as usize].shard.node().partitions().get(&log)
+    }
+
+    fn offsets_on(&self, id: u32) -> BTreeMap<LogId, (ReplicaId, Range<u64>)> {
+        let replicas = self.nodes[id as usize].shard.node().partitions().values();
+        replicas.map(|own| (own.log, (own.replicated.replica.me(), offsets(own)))).collect()
+    }
+
+    /// Whether reads find an object missing or corrupt.
+    fn is_damaged(&self, key: &str) -> bool {
+        self.store.losses.is_lost(key) && !self.store.losses.failing.contains(key)
+    }
+
+    /// The keys of a partition's chunks, with the offsets that have left some replica.
+    fn offloaded_chunks(&self, of: &Partition) -> impl Iterator<Item = (String, Range<u64>)> {
+        let (place, replicas) = (of.place(), self.nodes.iter());
+        let starts = replicas.filter_map(|node| Some(self.replica_on(node.id, of.log)?.start().0));
+        let start = self.store.logs.get(&place).and_then(|log| log.start);
+        let offloaded = start.unwrap_or(u64::MAX)..starts.max().unwrap_or(0);
+        let chunks = self.store.listing.chunks_from(place, offloaded.start).iter();
+        let part = move |chunk: &Chunk| {
+            let part = overlap(&offloaded, &(chunk.name.base.0..chunk.next.0));
+            (!chunk.is_gap() && !part.is_empty()).then(|| (chunk.name.key(place), part))
+        };
+        chunks.filter_map(part)
+    }
+
+    fn lost_offloaded_chunks(&self) -> BTreeMap<String, (LogId, Range<u64>)> {
+        let mut lost = BTreeMap::new();
+        let nodes = self.nodes.iter().filter(|_| self.store.losses.has(objects::Kind::Chunk));
+        for replica in nodes.flat_map(|node| node.shard.node().partitions().values()) {
+            let chunks = self.offloaded_chunks(replica).filter(|(key, _)| self.is_damaged(key));
+            lost.extend(chunks.map(|(key, chunk)| (key, (replica.log, chunk))));
+        }
+        lost
     }
 }

@@ -6,12 +6,10 @@
 //! | `probes` | tells the cluster's store from a copy |
 //! | `commands`, `job` | take an operator's commands, and run them on the controller |
 //! | `moving`, `clean` | the two jobs |
-//! | `last_copy` | keeps a returning replica's records while the store is lost |
 
 mod clean;
 mod commands;
 mod job;
-mod last_copy;
 mod moving;
 mod owner;
 mod probes;
@@ -20,11 +18,10 @@ pub(crate) use commands::skip;
 
 use super::verdict::Judge;
 use super::{Output, Warning};
-use crate::base::store_status::{KEEPS_RECORDS, StoreState};
-use crate::context::{Context, Local, TurnContext};
+use crate::base::store_status::StoreState;
+use crate::context::{Context, Local};
 use crate::metadata::remote::Owner;
 use crate::metadata::{FeatureLevel, Metadata};
-use crate::partition::Partition;
 use crate::peers::Peers;
 use crate::peers::frame::StoreView;
 use crate::replicas::Replicas;
@@ -32,12 +29,9 @@ use crate::replicas::remote::CustodyTask;
 use crate::seam::NodeId;
 use crate::seam::store::StoreResult;
 use job::Job;
-use last_copy::{Hold, LastCopy};
 use owner::Ownership;
 use probes::Probes;
-use sordini_btree::BTreeMap;
-use sordini_log::{LogId, Mono, Offset};
-use sordini_mutant::mutant;
+use sordini_log::Mono;
 
 /// The longest time for which a state other than ready has no consequences, ms.
 const GRACE_MS_MAX: u64 = 5000;
@@ -49,12 +43,12 @@ const OUTAGE_MS: u64 = 60_000;
 pub(crate) struct Custody {
     ownership: Ownership,
     probes: Probes,
-    last_copy: LastCopy,
-    /// The local starts that replicas have ignored because the store is lost.
-    ignored: BTreeMap<LogId, Offset>,
-    ignored_warning: Warning,
     /// The claim that this node saw in the last turn.
     claimed: Option<Owner>,
+    /// The claim under which it was last ready.
+    was_ready_for: Option<Owner>,
+    /// Since when a peer is ready under a claim under which this node never was.
+    apart_since: Option<Mono>,
     /// As of the last turn.
     state: StoreState,
     /// When that began.
@@ -106,57 +100,19 @@ impl Custody {
         }
     }
 
-    /// Whether a replica must ignore a message that has it offload the records below `start`.
-    pub fn ignores(
-        &mut self,
-        replicas: &Replicas,
-        (local, peers): (&Local, &Peers),
-        ctx: &mut TurnContext<'_>,
-        (log, start): (LogId, Offset),
-    ) -> bool {
-        if mutant!(O48, !local.config.remote.is_writable(), true) || !has_probes(&replicas.metadata)
-        {
-            return false;
-        }
-        self.on_contact(ctx.now.mono);
-        let is_peer_ready = self.probes.views(peers).any(|(_, v)| v.state == StoreState::Ready);
-        let hold = self.last_copy.hold(ctx.now.mono, is_peer_ready);
-        if hold == Some(Hold::Lost) && self.ignored.insert(log, start).is_none() {
-            let what = format!("this node {}", describe_hold(replicas.partition(log)));
-            self.ignored_warning.report(ctx, &what);
-        }
-        hold.is_some()
+    /// Whether this node's URL or keys are wrong, so that its store says nothing about a chunk. A
+    /// peer's readiness shows that only once it cannot stem from a check before the store's loss.
+    pub(super) fn has_wrong_store(&self, now: Mono) -> bool {
+        self.apart_since.is_some_and(|at| at.after_ms(owner::TRUSTED_MS) <= now)
     }
 
-    /// The detail, and whether a replica stays behind.
-    pub fn report(&self, replicas: &Replicas) -> String {
-        let mut kept = self.ignored.iter().filter_map(|(log, start)| {
-            replicas.partitions.get(log).filter(|partition| partition.would_offload(*start))
-        });
-        match kept.next() {
-            Some(first) => format!("{}. It {}", self.detail(), describe_hold(first)),
-            None => self.detail(),
-        }
-    }
-
-    fn watch_for_loss(&mut self, replicas: &Replicas, cx: &Context<'_, '_>) {
-        let (me, now, voters) = (cx.local.me(), cx.now(), replicas.partitions.metadata_replicas());
-        if voters.is_quorum(|id| id.node == me || cx.peers.is_reachable(id.node)) {
-            self.on_contact(now);
-        }
-        if let Some(began) = self.ownership.running_since() {
-            self.last_copy.on_running_check(now, began);
-        }
-        self.last_copy.observe(now, self.ownership.history);
-        if !self.last_copy.is_lost() {
-            self.ignored.clear();
-        }
-    }
-
-    fn on_contact(&mut self, now: Mono) {
-        if self.last_copy.on_contact(now) {
-            self.ownership.recheck();
-        }
+    fn compare_with_peers(&mut self, metadata: &Metadata, cx: &Context<'_, '_>, own: StoreState) {
+        let claim = metadata.store_owner();
+        self.was_ready_for = if own == StoreState::Ready { claim } else { self.was_ready_for };
+        let is_apart = self.was_ready_for != claim
+            && own != StoreState::ReadOnly
+            && self.probes.views(cx.peers).any(|(_, view)| view.state == StoreState::Ready);
+        self.apart_since = is_apart.then(|| self.apart_since.unwrap_or(cx.now()));
     }
 
     pub(super) fn deadline(&self, metadata: &Metadata, local: &Local) -> Option<Mono> {
@@ -195,7 +151,7 @@ impl Custody {
         let state = self.assess(&replicas.metadata, cx.local);
         if has_probes && cx.local.is_clustered() {
             self.probes.announce(cx, state);
-            self.watch_for_loss(replicas, cx);
+            self.compare_with_peers(&replicas.metadata, cx, state);
         }
         let is_new = std::mem::replace(&mut self.state, state) != state;
         self.since = if is_new { now } else { self.since };
@@ -303,16 +259,6 @@ impl Custody {
             able => out.push(Output::HandOver(able)),
         }
     }
-}
-
-fn describe_hold(partition: &Partition) -> String {
-    format!(
-        "{KEEPS_RECORDS}, such as those of {}-{} from offset {}, and stays out of their ISRs. \
-         Before `sordini store move` gives them up, stop it and copy its data directory",
-        partition.name,
-        partition.place().1,
-        partition.start()
-    )
 }
 
 /// Whether the nodes compare their stores.

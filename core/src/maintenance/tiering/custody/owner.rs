@@ -7,7 +7,6 @@
 //! No single response is trusted to be complete: a successor shows in the listing of the claims, in
 //! a read of the next claim, in the heartbeat, and in the recovery points.
 
-use super::last_copy::History;
 use crate::base::store_status::StoreState;
 use crate::context::Context;
 use crate::maintenance::tiering::{PROPOSE_AGAIN_MS, Warning};
@@ -49,8 +48,6 @@ pub(super) struct Ownership {
     pub checked_at: Option<Mono>,
     /// Whether the metadata were current, and still behind the heartbeat, a check later.
     pub is_behind: bool,
-    /// What the last conclusive check has found of the cluster's history.
-    pub history: History,
     was_corrupt: bool,
     /// When the running check began, the claim that it expects, and its request in flight.
     running: Option<(Mono, Owner, Step)>,
@@ -69,8 +66,6 @@ enum Step {
     /// Without a claim: looks for objects below this prefix, or for one with this key.
     Objects(&'static str),
     Create,
-    /// Without the claim: reads the chunk that was uploaded first.
-    OldestChunk,
 }
 
 /// What follows a response.
@@ -98,11 +93,6 @@ impl Ownership {
 
     pub fn deadline(&self) -> Option<Mono> {
         self.running.is_none().then_some(self.due)
-    }
-
-    /// When the running check began.
-    pub fn running_since(&self) -> Option<Mono> {
-        self.running.map(|(began, ..)| began)
     }
 
     /// Has the next check begin as soon as possible.
@@ -154,21 +144,10 @@ impl Ownership {
         if replicas.metadata.store_owner() != Some(own) {
             return self.recheck();
         }
-        let is_gone = result.as_ref().is_err_and(StoreError::is_store_gone);
-        if is_gone {
-            (self.seen_at, self.history) = (None, History::Lost);
+        if result.as_ref().is_err_and(StoreError::is_store_gone) {
+            self.seen_at = None;
         }
         let next = match result {
-            _ if matches!(step, Step::OldestChunk) => {
-                self.history = match result.map_err(|error| error.kind) {
-                    Ok(_) => History::Found(began),
-                    Err(StoreErrorKind::NotFound) => History::Lost,
-                    Err(_) => self.history,
-                };
-                self.trouble
-                    .clone()
-                    .map_or(Next::Failed("the claim has changed".into()), Next::Refused)
-            }
             Ok(StoreOk::Keys { keys, has_more }) => self.on_keys(step, keys, has_more),
             Ok(StoreOk::Bytes(bytes)) => self.on_object(replicas, cx, step, Some(&bytes)),
             Ok(StoreOk::Done) => read_claim(1, Some(1)),
@@ -185,27 +164,9 @@ impl Ownership {
                 self.running = Some((began, own, step));
                 return replicas.store_tasks.submit(request, Purpose::Owner);
             }
-            Next::Owned => {
-                (self.seen_at, self.trouble) = (Some(began), None);
-                self.history = History::Found(began);
-            }
+            Next::Owned => (self.seen_at, self.trouble) = (Some(began), None),
             Next::Won(claim) => (self.won, self.trouble, pause_ms) = (Some(claim), None, 0),
-            Next::Refused((state, why)) => {
-                (self.seen_at, self.trouble) = (None, Some((state, why)));
-                if matches!(state, StoreState::Empty | StoreState::Unclaimed)
-                    && !matches!(step, Step::OldestChunk)
-                {
-                    // Only the claim may be lost. Or leaders have written to an emptied store.
-                    let may_have = state == StoreState::Unclaimed && cx.local.is_clustered();
-                    if let Some(key) = may_have.then(|| oldest_chunk(&replicas.metadata)).flatten()
-                    {
-                        self.running = Some((began, own, Step::OldestChunk));
-                        let request = StoreRequest::Get { key, at: 0, len: 1 };
-                        return replicas.store_tasks.submit(request, Purpose::Owner);
-                    }
-                    self.history = History::Lost;
-                }
-            }
+            Next::Refused(trouble) => (self.seen_at, self.trouble) = (None, Some(trouble)),
             Next::Failed(why) => {
                 let why = format!("cannot reach the object store: {why}");
                 self.failure.report(cx.turn, &why);
@@ -331,12 +292,6 @@ pub(super) fn is_later(metadata: &Metadata, cut: CutId) -> bool {
     let (kept, own) = (metadata.kept_cuts(), metadata.store_owner().unwrap_or_default());
     // With remote.log.recovery.points=0, the metadata forget their last one.
     cut.owner == own.number && kept.cuts.last().map_or(kept.seen.0 == 0, |newest| newest.id < cut)
-}
-
-fn oldest_chunk(metadata: &Metadata) -> Option<String> {
-    let first = metadata.manifests().filter_map(|(place, m)| Some((place, m.objects().next()?)));
-    let (place, chunk) = first.min_by_key(|(_, chunk)| (chunk.name.owner, chunk.name.seen))?;
-    Some(chunk.name.key(place))
 }
 
 /// Whether a cluster has written a key. That includes the claim of one at `PREFIX/cuts`.

@@ -1,0 +1,344 @@
+//! Keeps a returning replica from deleting the last copy of offloaded records.
+//!
+//! A leader raises the local start only after it has read the chunks back. A replica that was down,
+//! paused or cut off hears of it much later, so it reads them itself: first all footers, and then
+//! whole chunks for up to [`WAIT_MS`]. Meanwhile it ignores the messages with that start, which
+//! their sender repeats. A lost chunk keeps it waiting until the object is back, or the manifest no
+//! longer lists it. An error is no evidence of a loss: an outage must not stop replication.
+
+mod contacts;
+
+use super::invariants::logs_of;
+use super::scrub::{Check, Damage, Finding, Object, Part};
+use super::{Tiering, Warning};
+use crate::base::store_status::KEEPS_RECORDS;
+use crate::context::{Context, Stage};
+use crate::metadata::FeatureLevel;
+use crate::replicas::Replicas;
+use crate::replicas::events::Inbound;
+use crate::replicas::remote::Purpose;
+use crate::seam::store::{StoreErrorKind, StoreResult};
+use contacts::Contacts;
+use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_log::{LogId, Mono, Offset};
+use sordini_mutant::mutant;
+use sordini_raft::consensus::Body;
+
+/// How long a replica waits for its next footer, and then for all whole chunks, ms.
+const WAIT_MS: u64 = 5000;
+/// The same while its node downloads the manifests, or a second read checks a loss, ms.
+const LONG_WAIT_MS: u64 = 60_000;
+/// How long the reads count after the last message, ms.
+const FOUND_MS: u64 = 60_000;
+/// The most reads in flight. Whole ones leave half of them to footers.
+const READS_MAX: usize = 16;
+/// The least mean time between a node's reads of lost chunks, and the longest for a single one, ms.
+const REREAD_MS: (u64, u64) = (100, 30_000);
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LastCopies {
+    contacts: Contacts,
+    audits: BTreeMap<LogId, Audit>,
+    reading: BTreeMap<LogId, Check>,
+    /// The logs whose next footer waits for a read to end.
+    waiting: BTreeSet<LogId>,
+    /// When any footer was last read.
+    progress_at: Mono,
+    /// When a lost chunk was last read.
+    reread_at: Mono,
+    /// When a lost chunk was last found to be back. The others probably are too.
+    recovered_at: Mono,
+    prune_at: Mono,
+    warning: Warning,
+}
+
+/// The reads of one replica.
+#[derive(Clone, Debug, Default)]
+struct Audit {
+    /// The end of the records that it is to delete.
+    target: Offset,
+    /// Up to where it has read the footers, and the whole chunks.
+    footers: Offset,
+    whole: Offset,
+    /// Whether it waits for the manifest to list its next chunk.
+    is_unlisted: bool,
+    /// When it began to wait for its next footer, and when it had first read all of them.
+    since: Mono,
+    whole_since: Option<Mono>,
+    /// When it last ignored a message.
+    asked_at: Mono,
+    loss: Option<Loss>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Loss {
+    /// Only the check that has failed can clear it.
+    check: Check,
+    damage: Damage,
+    checked_at: Mono,
+}
+
+impl Tiering {
+    /// Whether a replica must ignore a message that would have it delete records.
+    pub fn ignores(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &Context<'_, '_>,
+        Inbound { from, log, message, .. }: &Inbound,
+    ) -> bool {
+        // Below that level, no command could end the wait.
+        let is_guarded = cx.local.config.remote.is_enabled
+            && replicas.metadata.feature_level() >= FeatureLevel::CUSTODY
+            && *log != LogId::METADATA;
+        let Some(partition) = is_guarded.then(|| replicas.partitions.get(log)).flatten() else {
+            return false;
+        };
+        let own = &mut self.last_copies;
+        let contact = own.contacts.renew(*from, cx.now());
+        if mutant!(O50, partition.followed_in == contact.number, partition.followed_in > 0) {
+            return false;
+        }
+        if let Some(target) = partition.offloaded_by(&message.body)
+            && !self.custody.has_wrong_store(cx.now())
+            && mutant!(O48, own.holds(replicas, cx, *log, target), false)
+        {
+            return true;
+        }
+        if matches!(message.body, Body::Append(_)) && contact.is_settled(cx.now()) {
+            replicas.partitions.note_followed(*log, contact.number);
+        }
+        false
+    }
+
+    /// A read of a returning replica has completed.
+    pub(super) fn on_last_copy_read(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        log: LogId,
+        mut result: StoreResult,
+    ) {
+        if let Some(error) = result.as_mut().err().filter(|error| error.is_store_gone()) {
+            error.kind = StoreErrorKind::NotFound;
+        }
+        let own = &mut self.last_copies;
+        let lost = own.judge(replicas, cx, log, &result);
+        while own.reading.len() < READS_MAX
+            && let Some(next) = own.waiting.pop_first()
+        {
+            own.advance(replicas, cx, next);
+        }
+        // Old metadata also list chunks that have been replaced or have expired.
+        if let Some(Object::Chunk(_, chunk)) = lost
+            && replicas.has_current_metadata(cx.peers)
+            && let Some(what) = own.describe(replicas, log)
+        {
+            own.warning.report(cx.turn, &format!("this node {what}"));
+            self.report_unreadable(replicas, cx, log, chunk.name);
+        }
+    }
+}
+
+impl LastCopies {
+    /// End of a turn.
+    pub(super) fn flush(&mut self, replicas: &Replicas, cx: &Context<'_, '_>) {
+        let now = cx.now();
+        self.contacts.observe(cx.peers, now);
+        if !self.audits.is_empty() && self.prune_at <= now {
+            self.prune_at = now.after_ms(WAIT_MS);
+            self.audits.retain(|log, audit| {
+                let has_records = |start| start < audit.target;
+                replicas.partitions.get(log).is_some_and(|own| has_records(own.start()))
+                    && (audit.loss.is_some() || now < audit.asked_at.after_ms(FOUND_MS))
+            });
+        }
+    }
+
+    /// What this node keeps because of a lost chunk, and the remedy.
+    pub fn report(&self, replicas: &Replicas) -> Option<String> {
+        self.audits.keys().find_map(|log| self.describe(replicas, *log))
+    }
+
+    /// Whether a replica is behind only because it waits for its chunks.
+    pub fn is_waiting(&self, log: LogId, now: Mono) -> bool {
+        self.audits.get(&log).is_some_and(|audit| now < audit.asked_at.after_ms(WAIT_MS))
+    }
+
+    fn describe(&self, replicas: &Replicas, log: LogId) -> Option<String> {
+        let Loss { check, damage, .. } = self.audits.get(&log)?.loss?;
+        let Object::Chunk(_, chunk) = check.object else { return None };
+        let partition =
+            replicas.partitions.get(&log).filter(|_| is_needed(replicas, log, check))?;
+        Some(format!(
+            "{KEEPS_RECORDS}, such as those of {}-{} from offset {}, because {} is {damage}. It \
+             stays out of their ISRs until the object is back. Before `sordini store skip` or \
+             `sordini store move` gives them up, stop it and copy its data directory, for `sordini \
+             restore --local-only`",
+            partition.name,
+            partition.index,
+            chunk.name.base.max(partition.start()),
+            check.object.key(),
+        ))
+    }
+
+    /// Whether a replica must still keep its records below `target`.
+    fn holds(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &Context<'_, '_>,
+        log: LogId,
+        target: Offset,
+    ) -> bool {
+        let now = cx.now();
+        let audit = self.audits.entry(log).or_default();
+        let is_new = audit.target <= replicas.partition(log).start();
+        if is_new || audit.loss.is_none() && audit.asked_at.after_ms(FOUND_MS) <= now {
+            *audit = Audit { since: now, ..Audit::default() };
+        }
+        (audit.target, audit.asked_at) = (audit.target.max(target), now);
+        if self.waiting.contains(&log) {
+            audit.since = audit.since.max(self.progress_at);
+        }
+        let is_pending = self.advance(replicas, cx, log);
+        let is_joining = cx.local.stage == Stage::Joining
+            && replicas.leader_node(cx.local, LogId::METADATA).is_some();
+        let is_suspect = self.reading.get(&log).is_some_and(|check| check.strikes > 0);
+        let audit = self.audits.get_mut(&log).expect("it was inserted");
+        let is_long = is_suspect || is_joining && audit.is_unlisted;
+        let wait_ms = if is_long { LONG_WAIT_MS } else { WAIT_MS };
+        let since = match audit.footers < audit.target {
+            true => audit.since,
+            false => *audit.whole_since.get_or_insert(now),
+        };
+        // A pause must not use up the wait.
+        let since = since.max(self.contacts.resumed_at);
+        audit.loss.is_some() || is_pending && now < since.after_ms(wait_ms)
+    }
+
+    /// Begins a log's next read, if it can. Returns whether any remains.
+    fn advance(&mut self, replicas: &mut Replicas, cx: &Context<'_, '_>, log: LogId) -> bool {
+        let (now, interval_ms) = (cx.now(), cx.local.config.remote.interval_ms.min(REREAD_MS.1));
+        let pause_ms = interval_ms.max(REREAD_MS.0 * self.audits.len() as u64);
+        let Some(audit) = self.audits.get_mut(&log) else { return false };
+        if audit.loss.take_if(|loss| !is_needed(replicas, log, loss.check)).is_some() {
+            (audit.since, audit.whole_since) = (now, None);
+        }
+        // One read in each interval finds out soon that the whole store is back.
+        let is_due = |at: Mono| {
+            at.after_ms(pause_ms).min(self.reread_at.after_ms(interval_ms)) <= now
+                || at < self.recovered_at
+        };
+        let check = match audit.loss {
+            Some(loss) if !is_due(loss.checked_at) => return true,
+            Some(loss) => Check::confirming(loss.check.object, loss.check.part),
+            None => match audit.next(replicas, log, now) {
+                Some(check) => check,
+                None => return audit.footers < audit.target,
+            },
+        };
+        if self.reading.contains_key(&log) {
+            return true;
+        }
+        let whole = self.reading.values().chain([&check]).filter(|one| one.part == Part::Whole);
+        let sizes = Vec::from_iter(whole.map(|one| one.object.size()));
+        let fits = sizes.len() <= 1 || sizes.iter().sum::<u64>() <= cx.local.limits.chunk_bytes_max;
+        let has_room = match check.part {
+            Part::Whole => fits && self.reading.len() < READS_MAX / 2,
+            _ => self.reading.len() < READS_MAX,
+        };
+        if has_room {
+            self.reread_at = if check.strikes > 0 { now } else { self.reread_at };
+            self.waiting.remove(&log);
+            self.read(replicas, log, check);
+        } else if check.part == Part::Summary {
+            self.waiting.insert(log);
+        }
+        true
+    }
+
+    /// Takes the result of a read. Returns the object, if it is lost.
+    fn judge(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &Context<'_, '_>,
+        log: LogId,
+        result: &StoreResult,
+    ) -> Option<Object> {
+        let (check, now) = (self.reading.remove(&log).expect("it waits for its read"), cx.now());
+        let audit = self.audits.get_mut(&log)?;
+        let Object::Chunk(_, chunk) = check.object else { unreachable!("only chunks are read") };
+        match (check.judge(result), &mut audit.loss) {
+            _ if !is_needed(replicas, log, check) => {}
+            (Finding::Lost(damage @ (Damage::Missing | Damage::Corrupt)), loss) => {
+                (*loss, self.reread_at) = (Some(Loss { check, damage, checked_at: now }), now);
+                self.progress_at = if check.part == Part::Summary { now } else { self.progress_at };
+                return Some(check.object);
+            }
+            (Finding::Intact(_), loss @ Some(_)) => {
+                (*loss, self.recovered_at) = (None, now);
+                (audit.since, audit.whole_since) = (now, None);
+            }
+            (_, Some(loss)) => loss.checked_at = now,
+            (Finding::Suspect(again) | Finding::Unknown(again), None) => {
+                self.read(replicas, log, again);
+                return None;
+            }
+            (Finding::Intact(_), None) if check.part == Part::Whole => audit.whole = chunk.next,
+            (Finding::Intact(_), None) => {
+                (audit.footers, audit.since, self.progress_at) = (chunk.next, now, now);
+            }
+            // The leader's next message begins another read, until the wait ends.
+            (Finding::Lost(Damage::Unreadable), None) => return None,
+        }
+        self.advance(replicas, cx, log);
+        None
+    }
+
+    fn read(&mut self, replicas: &mut Replicas, log: LogId, check: Check) {
+        replicas.store_tasks.submit(check.request(), Purpose::LastCopy(log));
+        self.reading.insert(log, check);
+    }
+
+    pub(super) fn invariants(&self, pending: &[Purpose]) {
+        let requested = logs_of(pending, |purpose| match purpose {
+            Purpose::LastCopy(log) => Some(log),
+            _ => None,
+        });
+        assert!(self.reading.keys().eq(&requested), "the requests of returning replicas");
+        assert!(self.reading.len() <= READS_MAX, "too many reads of returning replicas");
+        assert!(self.waiting.is_empty() || !self.reading.is_empty(), "replicas wait for no read");
+    }
+}
+
+impl Audit {
+    /// The next read, if the manifest lists its chunk.
+    fn next(&mut self, replicas: &Replicas, log: LogId, now: Mono) -> Option<Check> {
+        let partition = replicas.partitions.get(&log)?;
+        let manifest = replicas.metadata.manifest(partition.place())?;
+        let (start, target) = (partition.start().max(manifest.start), self.target);
+        let read = |from: Offset, part| {
+            let from = Some(from.max(start)).filter(|from| *from < target)?;
+            let chunk = manifest.chunks_from(from).iter().find(|chunk| !chunk.is_gap())?;
+            let object = Object::Chunk(partition.place(), *chunk);
+            (chunk.name.base < target).then(|| Check::new(object, part))
+        };
+        let footer = read(self.footers, Part::Summary);
+        if footer.is_some() && std::mem::take(&mut self.is_unlisted) {
+            self.since = now;
+        }
+        footer.or_else(|| {
+            self.footers = self.footers.max(start).max(manifest.end.min(target));
+            self.is_unlisted = self.footers < target;
+            mutant!(O49, read(self.whole, Part::Whole), None)
+        })
+    }
+}
+
+/// Whether the manifest lists a chunk, and the replica has some of its records.
+fn is_needed(replicas: &Replicas, log: LogId, check: Check) -> bool {
+    let Object::Chunk(place, chunk) = check.object else { return false };
+    let manifest = replicas.metadata.manifest(place).filter(|m| m.object(chunk.name).is_some());
+    let own = replicas.partitions.get(&log).zip(manifest);
+    own.is_some_and(|(own, m)| own.start().max(m.start) < chunk.next.min(own.end()))
+}
