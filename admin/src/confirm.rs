@@ -82,8 +82,12 @@ impl Deferred {
         !self.dry_run && (self.execute || self.yes)
     }
 
+    pub fn may_ask(&self) -> bool {
+        self.execute && !self.yes
+    }
+
     pub fn connect(&self, broker: &BrokerArg, action: &str) -> Result<Cluster> {
-        match self.execute && !self.yes {
+        match self.may_ask() {
             true => broker.connect_for(action),
             false => broker.connect().inspect(|_| announce()),
         }

@@ -4,6 +4,7 @@ use crate::cluster::visibility::Visibility;
 use crate::confirm::Deferred;
 use crate::connect::BrokerArg;
 use crate::output::{Progress, count, json_text, print, remark, size, story, table, visible, warn};
+use crate::store::last_copy;
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use serde_json::{Value, json};
@@ -117,6 +118,9 @@ fn recover(
 ) -> Result<()> {
     let say = |text: &str| remark(args.json, text);
     say(&plan(offline, copies))?;
+    // A survivor that ends before the tiered records gives up its log.
+    let survivors = copies.values().flatten().map(|(node, _)| *node);
+    last_copy::guard(cluster, survivors.collect(), args.mode.may_ask())?;
     let down: BTreeSet<i32> = offline.values().flat_map(|p| p.offline_replicas.clone()).collect();
     let confirmation = match down.is_empty() {
         true => "--execute".to_owned(),

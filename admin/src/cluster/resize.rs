@@ -11,6 +11,7 @@ mod watch;
 use crate::cluster::visibility::Visibility;
 use crate::connect::BrokerArg;
 use crate::output::{complete, count, print, remark};
+use crate::store::last_copy;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use sordini_client::admin::{alter_configs, describe_configs};
@@ -26,6 +27,7 @@ use sordini_wire::message::alter_partition_reassignments::{
 use sordini_wire::message::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use survey::{Move, Place, Survey};
 
@@ -135,6 +137,7 @@ pub fn execute(
     if args.json || !moves.is_empty() {
         plan::show(survey, moves, args)?;
     }
+    guard_last_copies(cluster, survey, moves, args)?;
     match moves.is_empty() {
         true => remark(args.json, "nothing to move\n"),
         false => carry_out(cluster, timeout, moves, args),
@@ -208,6 +211,7 @@ pub fn decommission(args: &DecommissionArgs) -> Result<()> {
     });
     let moves = planned.ok().flatten().unwrap_or(moves);
     plan::show(&survey, &moves, &args.moves)?;
+    guard_last_copies(&mut cluster, &survey, &moves, &args.moves)?;
     if args.moves.dry_run {
         return Ok(());
     }
@@ -244,6 +248,7 @@ pub fn set_replicas(broker: &BrokerArg, topic: &str, replicas: u16, args: &MoveA
     if args.json || !moves.is_empty() {
         plan::show(&survey, &moves, args)?;
     }
+    guard_last_copies(&mut cluster, &survey, &moves, args)?;
     // The controller would go on growing the topic to an older number.
     let configs = describe_configs(&mut cluster, topic, None)?;
     if !args.dry_run && configs.iter().any(|config| config.name == *WANTED_REPLICAS) {
@@ -266,6 +271,22 @@ pub fn allow(args: &AllowArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     cluster.with_retries(args.broker.timeout(), |c| alter_broker(c, None, change, false))?;
     Ok(print(&format!("a node with a certificate for {} {verb} join\n", args.host))?)
+}
+
+fn guard_last_copies(
+    cluster: &mut Cluster,
+    survey: &Survey,
+    moves: &[Move],
+    args: &MoveArgs,
+) -> Result<()> {
+    let targets = BTreeMap::from_iter(moves.iter().map(|one| ((&one.topic, one.index), &one.to)));
+    let mut losing = BTreeSet::new();
+    for partition in &survey.partitions {
+        if let Some(to) = targets.get(&(&partition.topic, partition.index)) {
+            losing.extend(partition.lagging.iter().filter(|node| !to.contains(&NodeId(**node))));
+        }
+    }
+    last_copy::guard(cluster, losing, !args.yes && !args.dry_run)
 }
 
 fn carry_out(

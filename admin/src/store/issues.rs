@@ -154,8 +154,8 @@ fn objects(status: &StoreStatus, down: &[i32], issues: &mut Issues) {
                 let mut what =
                     format!("lacks offsets {from} to {last} in the store: {detail}. {advice}");
                 if !down.is_empty() {
-                    what += ". A node that is down may have them: before a skip, copy its data \
-                             directory, for `sordini restore --local-only`";
+                    what += ". A node that is down may have them, and may delete them when it \
+                             starts: first copy its data directory, for `sordini restore --local-only`";
                 }
                 (Some(remedy), what)
             }

@@ -3,6 +3,7 @@
 mod clean;
 pub mod issues;
 mod job;
+pub mod last_copy;
 mod moving;
 mod skip;
 pub mod status;

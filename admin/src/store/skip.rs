@@ -103,7 +103,7 @@ pub fn run(args: &SkipArgs) -> Result<()> {
         ensure!(
             !starts.is_empty() || args.force,
             "the partition has no leader, and a replica may still have these records, so nothing \
-             was changed. Start its nodes, or give the records up with --force"
+             was changed. Start its nodes, put the object back, or give the records up with --force"
         );
         ensure!(
             is_lost || args.force,

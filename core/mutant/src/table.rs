@@ -1415,6 +1415,11 @@ pub const MUTANTS: &[Mutant] = &[
         change: "the balancer replaces a node that keeps the last copy of offloaded records",
         known_from: "Sordini 95916d16",
     },
+    Mutant {
+        id: "O52",
+        change: "the controller does not tell a returning replica of the lost chunks that it knows",
+        known_from: "Sordini 95916d16",
+    },
 ];
 
 impl Mutant {

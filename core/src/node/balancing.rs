@@ -57,12 +57,7 @@ impl Node {
 
     /// Does the slices that are due.
     pub(super) fn continue_balancing(&mut self, ctx: &mut TurnContext<'_>) {
-        let mut next = self.replicas.next_load_slice(&self.local, ctx.now);
-        for one in next.iter_mut().flat_map(|(_, slice)| &mut slice.logs) {
-            one.awaits_chunks =
-                self.maintenance.tiering.last_copies.is_waiting(one.log, ctx.now.mono);
-        }
-        match next {
+        match self.replicas.next_load_slice(&self.local, ctx.now) {
             Some((to, slice)) if to == self.local.me() => {
                 self.controller.on_load(ctx.now.mono, to, slice)
             }

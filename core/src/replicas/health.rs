@@ -12,6 +12,7 @@ use crate::peers::Peers;
 use crate::seam::{DiskError, DiskErrorKind, Fact};
 use sordini_log::{LogId, Mono, Room, Storage};
 use sordini_mutant::mutant;
+use sordini_raft::NodeId;
 use sordini_wire::batch::Batch;
 
 /// After so many ticks without a completion the disk, or the workers, count as stalled.
@@ -78,6 +79,8 @@ pub(crate) struct Health {
     ticks: u64,
     condition: Condition,
     pub demotions: Demotions,
+    /// The nodes that may have the last copy of offloaded records, this one included.
+    pub awaiting_chunks: Vec<NodeId>,
     /// Whether the disk or the workers hang. A full disk or a shutdown hides that in `condition`.
     is_stalled: bool,
     /// How long the last sync took, in ticks.

@@ -248,7 +248,10 @@ impl Leaders {
         let (replica, epoch) = (&partition.replicated.replica, partition.epoch().0);
         let is_new = self.epoch(log) != Some(epoch);
         let inherited = self.isr(log);
-        let is_empty = replica.log().start() == replica.log().end() && !isr.has_begun();
+        // A follower may still keep records that this replica has offloaded.
+        let is_empty = replica.log().start() == replica.log().end()
+            && !isr.has_begun()
+            && !(partition.has_manifest() && replica.log().start() > 0);
         // An incoming voter is left out: while the old set is still needed, a full ISR would tell
         // the operator that another node may go.
         let members = &replica.hard().configuration;

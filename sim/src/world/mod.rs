@@ -474,7 +474,10 @@ impl World {
                     end = self.now.saturating_add(limit);
                     continue;
                 }
-                if matches!(check, "liveness" | "converged") && self.put_back_kept_chunks() {
+                if matches!(check, "liveness" | "converged")
+                    && !self.stormy
+                    && self.put_back_kept_chunks()
+                {
                     self.ledger.tolerates("a wait until a lost chunk is put back", true);
                     end = self.now.saturating_add(limit);
                     continue;

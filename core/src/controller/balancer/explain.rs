@@ -94,7 +94,10 @@ impl View<'_> {
             node: node.map(|node| node.0),
             partition: String::new(),
             count: 1,
-            detail: text::obstacle(&self.config, goal, obstacle, node),
+            detail: match node.filter(|node| self.replicas.health.awaiting_chunks.contains(node)) {
+                Some(node) if obstacle == Obstacle::Lagging => text::awaits_chunks(node),
+                _ => text::obstacle(&self.config, goal, obstacle, node),
+            },
         };
         let mut all = Vec::new();
         for (node, verdict) in verdicts.iter() {

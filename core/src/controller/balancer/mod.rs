@@ -35,7 +35,6 @@ use moves::Moves;
 use reports::Reports;
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Mono, Now, Offset};
-use sordini_mutant::mutant;
 use sordini_raft::consensus::ReplicaId;
 use watch::Watch;
 
@@ -239,10 +238,6 @@ impl Controller {
 
     /// A slice of a node's report has arrived.
     pub(crate) fn on_load(&mut self, now: Mono, from: NodeId, slice: LoadSlice) {
-        // Replacing such a node would delete what may be the last copy.
-        if mutant!(O51, slice.logs.iter().any(|log| log.awaits_chunks), false) {
-            self.balancer.watch.note_progress(from);
-        }
         let before = self.balancer.term.reports.stored_bytes(from);
         if self.balancer.term.reports.receive(now, from, slice) {
             if before.is_some() && self.balancer.term.reports.stored_bytes(from) > before {

@@ -1,6 +1,7 @@
 //! Says why a partition moves, and why a goal is blocked.
 
 use crate::base::balance::{Goal, Obstacle, Reason};
+use crate::base::store_status::KEEPS_RECORDS;
 use crate::config::balance::BalanceConfig;
 use crate::metadata::NodeId;
 use crate::metadata::placement::goals::{Cause, State};
@@ -46,6 +47,15 @@ pub(super) fn cause(reason: Reason, cause: Cause) -> String {
         Cause::Refill(node) => format!("node {} is back, and has less than its share", node.0),
         Cause::Counts => "the counts of replicas or leaders are uneven".into(),
     }
+}
+
+/// For a node that lags because it waits for chunks.
+pub(super) fn awaits_chunks(node: NodeId) -> String {
+    format!(
+        "the replica on node {} is not in sync. That node reads its chunks, and {KEEPS_RECORDS}: \
+         see `sordini store status` before moving it",
+        node.0
+    )
 }
 
 /// The cause and the remedy.

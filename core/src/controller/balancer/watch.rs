@@ -126,7 +126,12 @@ impl Watch {
             let is_healthy = seen.condition == Some(Condition::Healthy);
             seen.healthy_since = is_healthy.then_some(seen.healthy_since.unwrap_or(now));
             let is_lost = replicas.metadata.balance().is_lost(node);
-            let service = seen.service(self.census.of(node), is_lost, reports.is_hung(node));
+            // Replacing such a node would delete what may be the last copy of records.
+            let count = match mutant!(O51, replicas.health.awaiting_chunks.contains(&node), false) {
+                true => Count::default(),
+                false => self.census.of(node),
+            };
+            let service = seen.service(count, is_lost, reports.is_hung(node));
             seen.absence.advance(service, watched_ms, config.absence_ms(), config.cooldown_ms);
         }
     }

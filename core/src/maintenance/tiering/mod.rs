@@ -103,7 +103,7 @@ impl Tiering {
             logs.extend(std::mem::take(&mut self.unconfirmed.0));
         }
         let settings = &cx.local.config.remote;
-        self.custody.flush(replicas, cx, &mut out);
+        self.custody.flush(replicas, cx, self.last_copies.is_waiting(now), &mut out);
         if settings.is_enabled {
             self.last_copies.flush(replicas, cx);
         }
@@ -125,6 +125,7 @@ impl Tiering {
                 self.sweeper.release();
             }
             self.keep_store(replicas, cx, &mut out);
+            self.report_losses(replicas, cx, &mut out);
         } else {
             self.cuts.respond(replicas, cx, None, &self.uploads, &mut out);
         }

@@ -65,7 +65,9 @@ impl Tiering {
             return self.cuts.on_message(replicas, cx, from, message, quiet);
         };
         let partition = replicas.partitions.get(&message.log).filter(|p| p.has_claimed());
-        let Some(place) = partition.map(|partition| partition.place()) else { return };
+        let Some(place) = partition.map(|partition| partition.place()) else {
+            return self.on_reported_loss(replicas, cx, (message.log, name));
+        };
         let chunk = replicas.metadata.manifest(place).and_then(|m| m.object(name));
         if is_local(replicas, (message.log, name)) {
             self.rechecks.reported.insert((message.log, name));

@@ -65,7 +65,8 @@ pub enum CutBody {
     Wrote { position: Position, producers: Option<Vec<i64>> },
     /// The leader cannot upload the tail.
     Unable(StaleCause),
-    /// Asks for a lost chunk to be uploaded again. Only a refusal has a response.
+    /// Asks for a lost chunk to be uploaded again. Only a refusal has a response. A follower keeps
+    /// its records of that chunk.
     Repair(ChunkName),
     /// The leader lacks its records.
     Unrepairable(ChunkName),

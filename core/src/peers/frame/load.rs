@@ -77,8 +77,6 @@ pub struct LogLoad {
     /// cause. Earlier releases neither set nor read these.
     pub is_stalled: bool,
     pub is_corrupt: bool,
-    /// Whether it waits for its chunks, and so may have the last copy of offloaded records.
-    pub awaits_chunks: bool,
 }
 
 pub(super) fn put(out: &mut BytesMut, message: &LoadMessage) {
@@ -98,7 +96,6 @@ pub(super) fn put(out: &mut BytesMut, message: &LoadMessage) {
     for one in &slice.logs {
         let flags = u64::from(one.is_learner) | (u64::from(one.is_outrun) << 1);
         let flags = flags | (u64::from(one.is_stalled) << 2) | (u64::from(one.is_corrupt) << 3);
-        let flags = flags | (u64::from(one.awaits_chunks) << 4);
         put_numbers(out, &[one.log.0, one.bytes, one.rate_in, one.rate_out]);
         put_numbers(out, &[one.requests, one.write_rate, flags]);
     }
@@ -135,7 +132,6 @@ pub(super) fn read(bytes: &mut Bytes) -> Option<LoadMessage> {
             is_outrun,
             is_stalled: flags & 4 != 0,
             is_corrupt: flags & 8 != 0,
-            awaits_chunks: flags & 16 != 0,
         })
     };
     let logs = (0..count).map(log).collect::<Option<Vec<_>>>()?;

@@ -20,18 +20,23 @@ pub struct StoreView {
     pub token: u64,
     /// The last token of the receiver that it has looked for, and whether its store has it.
     pub result: (u64, bool),
+    /// Whether it waits for chunks, and so may have the last copy of offloaded records.
+    pub awaits_chunks: bool,
 }
 
 pub(super) fn put(out: &mut BytesMut, view: &StoreView) {
     out.put_slice(&EXTENSION);
     out.put_u8(KIND);
-    let StoreView { process, state, url, token, result } = *view;
-    let numbers = [process, state as u64, url.into(), token, result.0, result.1.into()];
+    let StoreView { process, state, url, token, result, awaits_chunks } = *view;
+    // Earlier releases ignore the upper half.
+    let url = u64::from(url) | (u64::from(awaits_chunks) << 32);
+    let numbers = [process, state as u64, url, token, result.0, result.1.into()];
     numbers.into_iter().for_each(|number| out.put_u64(number));
 }
 
 pub(super) fn read(bytes: &mut Bytes) -> Option<StoreView> {
     let [process, state, url, token, sought, is_found] = numbers(bytes)?;
     let state = *StoreState::ALL.get(usize::try_from(state).ok()?)?;
-    Some(StoreView { process, state, url: url as u32, token, result: (sought, is_found != 0) })
+    let (result, awaits_chunks) = ((sought, is_found != 0), url & (1 << 32) != 0);
+    Some(StoreView { process, state, url: url as u32, token, result, awaits_chunks })
 }

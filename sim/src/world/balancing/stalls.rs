@@ -10,6 +10,7 @@ use crate::heap::{MS, Nanos, SECOND};
 use crate::world::{Actor, Kind, Node, World};
 use sordini_admin::remedy::Action;
 use sordini_core::base::balance::{Blocked, Goal, Obstacle};
+use sordini_core::base::store_status::KEEPS_RECORDS;
 use sordini_core::metadata::{FeatureLevel, Metadata, NodeId};
 use sordini_log::disk::Lane;
 use sordini_log::{LogId, Room};
@@ -118,7 +119,7 @@ impl World {
         patience: Nanos,
         applied: &[Action],
     ) -> Result<Option<Action>, Failure> {
-        let (began, mut stable_since) = (self.now, self.now);
+        let (mut began, mut stable_since) = (self.now, self.now);
         while self.owes_repairs() {
             self.pause(PERIOD)?;
             let is_late = self.now > began + patience;
@@ -128,6 +129,11 @@ impl World {
                     return Ok(remedy);
                 }
                 Some(Ok(_)) => {}
+                Some(Err((_, what)))
+                    if what.contains(KEEPS_RECORDS) && self.put_back_kept_chunks() =>
+                {
+                    (began, stable_since) = (self.now, self.now);
+                }
                 Some(Err((check, what))) if is_late => {
                     let (from, to) = (began / MS, self.now / MS);
                     let what = format!("from {from} to {to} ms, with remedies {applied:?}: {what}");

@@ -27,6 +27,8 @@ pub(super) struct Returned {
     at: Nanos,
     /// By key: those that have been lost ever since, and their offloaded offsets.
     lost: BTreeMap<String, (LogId, Range<u64>)>,
+    /// Those that the controller had found by then.
+    known: Vec<String>,
     /// The offsets of its replicas after its last turn.
     logs: BTreeMap<LogId, (ReplicaId, Range<u64>)>,
 }
@@ -46,7 +48,9 @@ impl World {
         let lost = self.lost_offloaded_chunks();
         if !lost.is_empty() {
             let logs = self.offsets_on(id);
-            self.store.returned.insert(id, Returned { at: self.now, lost, logs });
+            let known =
+                lost.keys().filter(|key| self.is_reported(key, self.now)).cloned().collect();
+            self.store.returned.insert(id, Returned { at: self.now, lost, known, logs });
         }
     }
 
@@ -67,7 +71,7 @@ impl World {
             .any(|trouble| matches!(trouble, Trouble::Missing | Trouble::Flipped | Trouble::Short));
         let has = |chunk: &Range<u64>| !overlap(chunk, &offsets(own)).is_empty();
         self.offloaded_chunks(own)
-            .any(|(key, chunk)| has(&chunk) && (is_deceived || self.is_damaged(&key)))
+            .any(|(key, chunk)| has(&chunk) && (is_deceived || self.store.losses.is_lost(&key)))
     }
 
     /// The nodes that say that they keep the records of a lost chunk.
@@ -79,14 +83,14 @@ impl World {
         nodes.filter(says_so).map(|node| node.id)
     }
 
-    /// After the faults, the operator puts back the lost chunks of which a node says that it has
-    /// the last copy. Returns whether there was one.
+    /// The operator puts back the lost chunks of which a node says that it has the last copy.
+    /// Returns whether there was one.
     pub(in crate::world) fn put_back_kept_chunks(&mut self) -> bool {
         let keeping = Vec::from_iter(self.nodes_with_last_copy());
         let mut kept = self.lost_offloaded_chunks();
         kept.retain(|_, (log, chunk)| {
             let mut replicas = keeping.iter().filter_map(|id| self.replica_on(*id, *log));
-            !self.stormy && replicas.any(|own| !overlap(chunk, &offsets(own)).is_empty())
+            replicas.any(|own| !overlap(chunk, &offsets(own)).is_empty())
         });
         for key in kept.keys() {
             self.tell(Actor::World, || format!("the operator puts {key} back"));
@@ -97,10 +101,11 @@ impl World {
 
     /// After a node's turn.
     pub(in crate::world) fn check_returned(&mut self, id: u32) -> Result<(), Failure> {
-        let Some(Returned { at, mut lost, logs: before }) = self.store.returned.remove(&id) else {
+        let Some(Returned { at, mut lost, known, logs: before }) = self.store.returned.remove(&id)
+        else {
             return Ok(());
         };
-        lost.retain(|key, _| self.is_damaged(key) && self.store.listed.1.contains(key));
+        lost.retain(|key, _| self.store.losses.is_lost(key) && self.store.listed.1.contains(key));
         if lost.is_empty() || self.is_keyless(id) || self.store.wrong.contains_key(&id) {
             return Ok(());
         }
@@ -111,8 +116,7 @@ impl World {
         let can_read = !self.was_store_troubled(at)
             && self.store.link.busy_at < Some(at)
             && self.store.losses.failing.is_empty();
-        let must_keep =
-            metadata.feature_level() >= FeatureLevel::CUSTODY && (can_read || must_wait);
+        let is_guarded = metadata.feature_level() >= FeatureLevel::CUSTODY;
         let deleted = |(key, (log, chunk)): (&String, &(LogId, Range<u64>))| {
             let ((was, had), (is, has)) = (before.get(log)?, logs.get(log)?);
             let (place, name) = objects::name_of(key)?;
@@ -121,14 +125,16 @@ impl World {
             let manifest = metadata.manifest(place);
             let could_know = manifest.is_some_and(|own| own.object(name).is_some())
                 || manifest.is_none_or(|own| own.end <= name.base) && must_wait;
-            (was == is && could_know && !deleted.is_empty())
+            let must_keep =
+                || can_read || must_wait || known.contains(key) && self.is_reported(key, at);
+            (was == is && could_know && !deleted.is_empty() && must_keep())
                 .then(|| format!("node {id} deleted {deleted:?} of {log}, although {key} is lost"))
         };
-        if let Some(what) = lost.iter().filter(|_| must_keep).find_map(deleted) {
+        if let Some(what) = lost.iter().filter(|_| is_guarded).find_map(deleted) {
             return Err(Failure::new(KEPT, what));
         }
         self.looks.entry(KEPT).or_default().judge();
-        self.store.returned.insert(id, Returned { at, lost, logs });
+        self.store.returned.insert(id, Returned { at, lost, known, logs });
         Ok(())
     }
 
@@ -141,9 +147,15 @@ impl World {
         replicas.map(|own| (own.log, (own.replicated.replica.me(), offsets(own)))).collect()
     }
 
-    /// Whether reads find an object missing or corrupt.
-    fn is_damaged(&self, key: &str) -> bool {
-        self.store.losses.is_lost(key) && !self.store.losses.failing.contains(key)
+    /// Whether the controller knows of a loss, and has been free to tell a node since it returned.
+    fn is_reported(&self, key: &str, returned_at: Nanos) -> bool {
+        let reports = |node: &Node| {
+            let findings = node.shard.node().store_status(Mono(0)).findings;
+            findings.iter().any(|finding| finding.detail.starts_with(key))
+        };
+        let mut later = self.strikes.iter().filter(|s| s.at.saturating_add(s.lasts) > returned_at);
+        later.all(|strike| self.scenario.faults[strike.spec].name().starts_with("store_"))
+            && self.leader(LogId::METADATA).is_some_and(reports)
     }
 
     /// The keys of a partition's chunks, with the offsets that have left some replica.
@@ -164,7 +176,8 @@ impl World {
         let mut lost = BTreeMap::new();
         let nodes = self.nodes.iter().filter(|_| self.store.losses.has(objects::Kind::Chunk));
         for replica in nodes.flat_map(|node| node.shard.node().partitions().values()) {
-            let chunks = self.offloaded_chunks(replica).filter(|(key, _)| self.is_damaged(key));
+            let chunks =
+                self.offloaded_chunks(replica).filter(|(key, _)| self.store.losses.is_lost(key));
             lost.extend(chunks.map(|(key, chunk)| (key, (replica.log, chunk))));
         }
         lost

@@ -45,9 +45,7 @@ pub(crate) struct Custody {
     probes: Probes,
     /// The claim that this node saw in the last turn.
     claimed: Option<Owner>,
-    /// The claim under which it was last ready.
-    was_ready_for: Option<Owner>,
-    /// Since when a peer is ready under a claim under which this node never was.
+    /// Since when a peer is ready, and this node is not.
     apart_since: Option<Mono>,
     /// As of the last turn.
     state: StoreState,
@@ -75,7 +73,8 @@ impl Custody {
         self.state
     }
 
-    /// Each tick of a cluster: tells the leaders which nodes can use the store.
+    /// Each tick of a cluster: tells the leaders which nodes can use the store, and the
+    /// controller which ones wait for chunks.
     pub fn inform_leaders(&self, replicas: &mut Replicas, local: &Local, peers: &Peers) {
         if !has_probes(&replicas.metadata) {
             return;
@@ -85,6 +84,9 @@ impl Custody {
         // The nodes notice an outage of the whole store up to one check apart.
         let grace_ms = local.config.remote.interval_ms.min(owner::CHECK_MS_MAX) + GRACE_MS_MAX;
         replicas.health.demotions.observe_stores(&states, grace_ms);
+        let all = self.probes.views(peers).chain([(local.me(), self.probes.own)]);
+        let waiting = all.filter(|(_, view)| view.awaits_chunks).map(|(node, _)| node);
+        replicas.health.awaiting_chunks = waiting.collect();
     }
 
     /// The cause and remedy of that state; empty if the node is ready.
@@ -100,17 +102,14 @@ impl Custody {
         }
     }
 
-    /// Whether this node's URL or keys are wrong, so that its store says nothing about a chunk. A
+    /// Whether this node's URL, keys or mount are wrong, so that its store says nothing about a chunk. A
     /// peer's readiness shows that only once it cannot stem from a check before the store's loss.
     pub(super) fn has_wrong_store(&self, now: Mono) -> bool {
         self.apart_since.is_some_and(|at| at.after_ms(owner::TRUSTED_MS) <= now)
     }
 
-    fn compare_with_peers(&mut self, metadata: &Metadata, cx: &Context<'_, '_>, own: StoreState) {
-        let claim = metadata.store_owner();
-        self.was_ready_for = if own == StoreState::Ready { claim } else { self.was_ready_for };
-        let is_apart = self.was_ready_for != claim
-            && own != StoreState::ReadOnly
+    fn compare_with_peers(&mut self, cx: &Context<'_, '_>, own: StoreState) {
+        let is_apart = !matches!(own, StoreState::Ready | StoreState::ReadOnly)
             && self.probes.views(cx.peers).any(|(_, view)| view.state == StoreState::Ready);
         self.apart_since = is_apart.then(|| self.apart_since.unwrap_or(cx.now()));
     }
@@ -132,6 +131,7 @@ impl Custody {
         &mut self,
         replicas: &mut Replicas,
         cx: &mut Context<'_, '_>,
+        awaits_chunks: bool,
         out: &mut Vec<Output>,
     ) {
         let (now, settings) = (cx.now(), &cx.local.config.remote);
@@ -150,8 +150,8 @@ impl Custody {
         }
         let state = self.assess(&replicas.metadata, cx.local);
         if has_probes && cx.local.is_clustered() {
-            self.probes.announce(cx, state);
-            self.compare_with_peers(&replicas.metadata, cx, state);
+            self.probes.announce(cx, state, awaits_chunks);
+            self.compare_with_peers(cx, state);
         }
         let is_new = std::mem::replace(&mut self.state, state) != state;
         self.since = if is_new { now } else { self.since };

@@ -34,7 +34,7 @@ const VERIFIED_MAX: usize = 256;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Probes {
     /// What this node tells all others.
-    own: StoreView,
+    pub own: StoreView,
     peers: BTreeMap<NodeId, Peer>,
     /// Whether the store is the one that this node has used before, or a complete copy.
     is_complete: bool,
@@ -139,8 +139,9 @@ impl Probes {
     }
 
     /// Tells the other nodes this one's state, if it has changed or that is due.
-    pub fn announce(&mut self, cx: &mut Context<'_, '_>, state: StoreState) {
-        if std::mem::replace(&mut self.own.state, state) == state && cx.now() < self.view_due {
+    pub fn announce(&mut self, cx: &mut Context<'_, '_>, state: StoreState, awaits_chunks: bool) {
+        let view = StoreView { state, awaits_chunks, ..self.own };
+        if std::mem::replace(&mut self.own, view) == view && cx.now() < self.view_due {
             return;
         }
         let settings = &cx.local.config.remote;

@@ -4,9 +4,11 @@
 //! paused or cut off hears of it much later, so it reads them itself: first all footers, and then
 //! whole chunks for up to [`WAIT_MS`]. Meanwhile it ignores the messages with that start, which
 //! their sender repeats. A lost chunk keeps it waiting until the object is back, or the manifest no
-//! longer lists it. An error is no evidence of a loss: an outage must not stop replication.
+//! longer lists it. An error is no evidence of a loss: an outage must not stop replication. The
+//! controller's report is.
 
 mod contacts;
+mod reports;
 
 use super::invariants::logs_of;
 use super::scrub::{Check, Damage, Finding, Object, Part};
@@ -49,6 +51,10 @@ pub(crate) struct LastCopies {
     reread_at: Mono,
     /// When a lost chunk was last found to be back. The others probably are too.
     recovered_at: Mono,
+    /// Until when this node counts as waiting.
+    waits_until: Mono,
+    /// On the controller: when it next reports its losses.
+    report_at: Mono,
     prune_at: Mono,
     warning: Warning,
 }
@@ -68,7 +74,9 @@ struct Audit {
     whole_since: Option<Mono>,
     /// When it last ignored a message.
     asked_at: Mono,
+    /// What it has found itself, and what the controller has last reported.
     loss: Option<Loss>,
+    reported: Option<Loss>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -99,10 +107,11 @@ impl Tiering {
         if mutant!(O50, partition.followed_in == contact.number, partition.followed_in > 0) {
             return false;
         }
+        let has_store = !self.custody.has_wrong_store(cx.now());
         if let Some(target) = partition.offloaded_by(&message.body)
-            && !self.custody.has_wrong_store(cx.now())
-            && mutant!(O48, own.holds(replicas, cx, *log, target), false)
+            && mutant!(O48, own.holds(replicas, cx, (*log, target), has_store), false)
         {
+            own.waits_until = cx.now().after_ms(WAIT_MS);
             return true;
         }
         if matches!(message.body, Body::Append(_)) && contact.is_settled(cx.now()) {
@@ -132,9 +141,8 @@ impl Tiering {
         // Old metadata also list chunks that have been replaced or have expired.
         if let Some(Object::Chunk(_, chunk)) = lost
             && replicas.has_current_metadata(cx.peers)
-            && let Some(what) = own.describe(replicas, log)
         {
-            own.warning.report(cx.turn, &format!("this node {what}"));
+            own.warn(replicas, cx, log);
             self.report_unreadable(replicas, cx, log, chunk.name);
         }
     }
@@ -148,6 +156,7 @@ impl LastCopies {
         if !self.audits.is_empty() && self.prune_at <= now {
             self.prune_at = now.after_ms(WAIT_MS);
             self.audits.retain(|log, audit| {
+                audit.expire_report(replicas, *log, now);
                 let has_records = |start| start < audit.target;
                 replicas.partitions.get(log).is_some_and(|own| has_records(own.start()))
                     && (audit.loss.is_some() || now < audit.asked_at.after_ms(FOUND_MS))
@@ -160,13 +169,20 @@ impl LastCopies {
         self.audits.keys().find_map(|log| self.describe(replicas, *log))
     }
 
-    /// Whether a replica is behind only because it waits for its chunks.
-    pub fn is_waiting(&self, log: LogId, now: Mono) -> bool {
-        self.audits.get(&log).is_some_and(|audit| now < audit.asked_at.after_ms(WAIT_MS))
+    /// Whether some replica is behind because it waits for its chunks.
+    pub(super) fn is_waiting(&self, now: Mono) -> bool {
+        now < self.waits_until && !self.audits.is_empty()
+    }
+
+    fn warn(&mut self, replicas: &Replicas, cx: &mut Context<'_, '_>, log: LogId) {
+        if let Some(what) = self.describe(replicas, log) {
+            self.warning.report(cx.turn, &format!("this node {what}"));
+        }
     }
 
     fn describe(&self, replicas: &Replicas, log: LogId) -> Option<String> {
-        let Loss { check, damage, .. } = self.audits.get(&log)?.loss?;
+        let audit = self.audits.get(&log)?;
+        let Loss { check, damage, .. } = audit.loss.or(audit.reported)?;
         let Object::Chunk(_, chunk) = check.object else { return None };
         let partition =
             replicas.partitions.get(&log).filter(|_| is_needed(replicas, log, check))?;
@@ -182,13 +198,14 @@ impl LastCopies {
         ))
     }
 
-    /// Whether a replica must still keep its records below `target`.
+    /// Whether a replica must still keep its records below `target`. Its own findings count only
+    /// if its node has the cluster's store.
     fn holds(
         &mut self,
         replicas: &mut Replicas,
         cx: &Context<'_, '_>,
-        log: LogId,
-        target: Offset,
+        (log, target): (LogId, Offset),
+        has_store: bool,
     ) -> bool {
         let now = cx.now();
         let audit = self.audits.entry(log).or_default();
@@ -205,7 +222,12 @@ impl LastCopies {
             && replicas.leader_node(cx.local, LogId::METADATA).is_some();
         let is_suspect = self.reading.get(&log).is_some_and(|check| check.strikes > 0);
         let audit = self.audits.get_mut(&log).expect("it was inserted");
-        let is_long = is_suspect || is_joining && audit.is_unlisted;
+        audit.expire_report(replicas, log, now);
+        if audit.reported.is_some() {
+            // It may have other lost chunks, whose reports must have time to arrive.
+            (audit.since, audit.whole_since) = (now, None);
+        }
+        let is_long = is_suspect && has_store || is_joining && audit.is_unlisted;
         let wait_ms = if is_long { LONG_WAIT_MS } else { WAIT_MS };
         let since = match audit.footers < audit.target {
             true => audit.since,
@@ -213,7 +235,7 @@ impl LastCopies {
         };
         // A pause must not use up the wait.
         let since = since.max(self.contacts.resumed_at);
-        audit.loss.is_some() || is_pending && now < since.after_ms(wait_ms)
+        audit.loss.is_some() && has_store || is_pending && now < since.after_ms(wait_ms)
     }
 
     /// Begins a log's next read, if it can. Returns whether any remains.
@@ -312,6 +334,15 @@ impl LastCopies {
 }
 
 impl Audit {
+    /// A report ends if it is not repeated, or this replica has read the whole chunk.
+    fn expire_report(&mut self, replicas: &Replicas, log: LogId, now: Mono) {
+        self.reported.take_if(|Loss { check, checked_at, .. }| {
+            checked_at.after_ms(WAIT_MS) <= now
+                || !is_needed(replicas, log, *check)
+                || matches!(check.object, Object::Chunk(_, chunk) if chunk.next <= self.whole)
+        });
+    }
+
     /// The next read, if the manifest lists its chunk.
     fn next(&mut self, replicas: &Replicas, log: LogId, now: Mono) -> Option<Check> {
         let partition = replicas.partitions.get(&log)?;
