@@ -119,8 +119,10 @@ fn recover(
     let say = |text: &str| remark(args.json, text);
     say(&plan(offline, copies))?;
     // A survivor that ends before the tiered records gives up its log.
-    let survivors = copies.values().flatten().map(|(node, _)| *node);
-    last_copy::guard(cluster, survivors.collect(), args.mode.may_ask())?;
+    let survivors = copies.iter().flat_map(|((topic, index), copies)| {
+        copies.iter().map(move |(node, _)| (&**topic, *index, *node))
+    });
+    last_copy::guard(cluster, &Vec::from_iter(survivors), args.mode.may_ask())?;
     let down: BTreeSet<i32> = offline.values().flat_map(|p| p.offline_replicas.clone()).collect();
     let confirmation = match down.is_empty() {
         true => "--execute".to_owned(),

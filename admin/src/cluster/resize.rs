@@ -27,7 +27,7 @@ use sordini_wire::message::alter_partition_reassignments::{
 use sordini_wire::message::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use survey::{Move, Place, Survey};
 
@@ -280,13 +280,14 @@ fn guard_last_copies(
     args: &MoveArgs,
 ) -> Result<()> {
     let targets = BTreeMap::from_iter(moves.iter().map(|one| ((&one.topic, one.index), &one.to)));
-    let mut losing = BTreeSet::new();
+    let mut losing = Vec::new();
     for partition in &survey.partitions {
         if let Some(to) = targets.get(&(&partition.topic, partition.index)) {
-            losing.extend(partition.lagging.iter().filter(|node| !to.contains(&NodeId(**node))));
+            let nodes = partition.lagging.iter().filter(|node| !to.contains(&NodeId(**node)));
+            losing.extend(nodes.map(|node| (&*partition.topic, partition.index, *node)));
         }
     }
-    last_copy::guard(cluster, losing, !args.yes && !args.dry_run)
+    last_copy::guard(cluster, &losing, !args.yes && !args.dry_run)
 }
 
 fn carry_out(

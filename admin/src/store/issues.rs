@@ -155,7 +155,8 @@ fn objects(status: &StoreStatus, down: &[i32], issues: &mut Issues) {
                     format!("lacks offsets {from} to {last} in the store: {detail}. {advice}");
                 if !down.is_empty() {
                     what += ". A node that is down may have them, and may delete them when it \
-                             starts: first copy its data directory, for `sordini restore --local-only`";
+                             starts: first copy its data directory, for `sordini restore \
+                             --local-only`";
                 }
                 (Some(remedy), what)
             }

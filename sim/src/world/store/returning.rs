@@ -29,6 +29,8 @@ pub(super) struct Returned {
     lost: BTreeMap<String, (LogId, Range<u64>)>,
     /// Those that the controller had found by then.
     known: Vec<String>,
+    /// The last one for which the node has said that it keeps its records.
+    named: Option<String>,
     /// The offsets of its replicas after its last turn.
     logs: BTreeMap<LogId, (ReplicaId, Range<u64>)>,
 }
@@ -45,12 +47,26 @@ impl World {
     /// A process starts.
     pub(in crate::world) fn note_return(&mut self, id: u32) {
         self.store.returned.remove(&id);
-        let lost = self.lost_offloaded_chunks();
+        let mut lost = self.lost_offloaded_chunks();
+        // A peer that was not away has the same records, and may pass on a recent local start.
+        let was_here = |node: &&Node| {
+            node.id != id
+                && node.up
+                && node.paused == 0
+                && !self.store.returned.contains_key(&node.id)
+        };
+        lost.retain(|_, (log, chunk)| {
+            let peers = self.nodes.iter().filter(was_here);
+            let mut replicas = peers.filter_map(|node| self.replica_on(node.id, *log));
+            replicas.all(|own| overlap(chunk, &offsets(own)).is_empty())
+        });
         if !lost.is_empty() {
             let logs = self.offsets_on(id);
             let known =
                 lost.keys().filter(|key| self.is_reported(key, self.now)).cloned().collect();
-            self.store.returned.insert(id, Returned { at: self.now, lost, known, logs });
+            self.store
+                .returned
+                .insert(id, Returned { at: self.now, lost, known, named: None, logs });
         }
     }
 
@@ -101,7 +117,8 @@ impl World {
 
     /// After a node's turn.
     pub(in crate::world) fn check_returned(&mut self, id: u32) -> Result<(), Failure> {
-        let Some(Returned { at, mut lost, known, logs: before }) = self.store.returned.remove(&id)
+        let Some(Returned { at, mut lost, known, mut named, logs: before }) =
+            self.store.returned.remove(&id)
         else {
             return Ok(());
         };
@@ -125,8 +142,12 @@ impl World {
             let manifest = metadata.manifest(place);
             let could_know = manifest.is_some_and(|own| own.object(name).is_some())
                 || manifest.is_none_or(|own| own.end <= name.base) && must_wait;
-            let must_keep =
-                || can_read || must_wait || known.contains(key) && self.is_reported(key, at);
+            let must_keep = || {
+                can_read
+                    || must_wait
+                    || named.as_ref() == Some(key)
+                    || known.contains(key) && self.is_reported(key, at)
+            };
             (was == is && could_know && !deleted.is_empty() && must_keep())
                 .then(|| format!("node {id} deleted {deleted:?} of {log}, although {key} is lost"))
         };
@@ -134,7 +155,11 @@ impl World {
             return Err(Failure::new(KEPT, what));
         }
         self.looks.entry(KEPT).or_default().judge();
-        self.store.returned.insert(id, Returned { at, lost, known, logs });
+        if !can_read {
+            let detail = self.nodes[id as usize].shard.node().store_status(Mono(0)).detail;
+            named = lost.keys().find(|key| detail.contains(*key)).cloned().or(named);
+        }
+        self.store.returned.insert(id, Returned { at, lost, known, named, logs });
         Ok(())
     }
 
@@ -147,7 +172,7 @@ impl World {
         replicas.map(|own| (own.log, (own.replicated.replica.me(), offsets(own)))).collect()
     }
 
-    /// Whether the controller knows of a loss, and has been free to tell a node since it returned.
+    /// Whether the controller knows of a loss, and can have told a node that returned then.
     fn is_reported(&self, key: &str, returned_at: Nanos) -> bool {
         let reports = |node: &Node| {
             let findings = node.shard.node().store_status(Mono(0)).findings;

@@ -102,8 +102,8 @@ impl Custody {
         }
     }
 
-    /// Whether this node's URL, keys or mount are wrong, so that its store says nothing about a chunk. A
-    /// peer's readiness shows that only once it cannot stem from a check before the store's loss.
+    /// Whether this node's URL, keys or mount are wrong, so that it cannot judge a chunk. A peer's
+    /// readiness shows that only once it cannot stem from a check before the store's loss.
     pub(super) fn has_wrong_store(&self, now: Mono) -> bool {
         self.apart_since.is_some_and(|at| at.after_ms(owner::TRUSTED_MS) <= now)
     }

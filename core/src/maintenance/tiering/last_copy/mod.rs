@@ -28,9 +28,9 @@ use sordini_raft::consensus::Body;
 
 /// How long a replica waits for its next footer, and then for all whole chunks, ms.
 const WAIT_MS: u64 = 5000;
-/// The same while its node downloads the manifests, or a second read checks a loss, ms.
+/// The same while its node joins and gets no reports, or a second read checks a loss, ms.
 const LONG_WAIT_MS: u64 = 60_000;
-/// How long the reads count after the last message, ms.
+/// How long reads count after the last message, or beside a loss, ms.
 const FOUND_MS: u64 = 60_000;
 /// The most reads in flight. Whole ones leave half of them to footers.
 const READS_MAX: usize = 16;
@@ -51,6 +51,8 @@ pub(crate) struct LastCopies {
     reread_at: Mono,
     /// When a lost chunk was last found to be back. The others probably are too.
     recovered_at: Mono,
+    /// When a replica first waited after this node had joined.
+    joined_at: Option<Mono>,
     /// Until when this node counts as waiting.
     waits_until: Mono,
     /// On the controller: when it next reports its losses.
@@ -67,6 +69,8 @@ struct Audit {
     /// Up to where it has read the footers, and the whole chunks.
     footers: Offset,
     whole: Offset,
+    /// When those reads began.
+    began: Mono,
     /// Whether it waits for the manifest to list its next chunk.
     is_unlisted: bool,
     /// When it began to wait for its next footer, and when it had first read all of them.
@@ -211,7 +215,7 @@ impl LastCopies {
         let audit = self.audits.entry(log).or_default();
         let is_new = audit.target <= replicas.partition(log).start();
         if is_new || audit.loss.is_none() && audit.asked_at.after_ms(FOUND_MS) <= now {
-            *audit = Audit { since: now, ..Audit::default() };
+            *audit = Audit { began: now, since: now, ..Audit::default() };
         }
         (audit.target, audit.asked_at) = (audit.target.max(target), now);
         if self.waiting.contains(&log) {
@@ -226,15 +230,19 @@ impl LastCopies {
         if audit.reported.is_some() {
             // It may have other lost chunks, whose reports must have time to arrive.
             (audit.since, audit.whole_since) = (now, None);
+            return true;
         }
-        let is_long = is_suspect && has_store || is_joining && audit.is_unlisted;
+        let is_long = is_suspect && has_store || is_joining;
         let wait_ms = if is_long { LONG_WAIT_MS } else { WAIT_MS };
         let since = match audit.footers < audit.target {
             true => audit.since,
             false => *audit.whole_since.get_or_insert(now),
         };
-        // A pause must not use up the wait.
-        let since = since.max(self.contacts.resumed_at);
+        if cx.local.stage != Stage::Joining {
+            self.joined_at.get_or_insert(now);
+        }
+        // Neither a pause nor the join may use up the wait.
+        let since = since.max(self.contacts.resumed_at).max(self.joined_at.unwrap_or(since));
         audit.loss.is_some() && has_store || is_pending && now < since.after_ms(wait_ms)
     }
 
@@ -244,7 +252,7 @@ impl LastCopies {
         let pause_ms = interval_ms.max(REREAD_MS.0 * self.audits.len() as u64);
         let Some(audit) = self.audits.get_mut(&log) else { return false };
         if audit.loss.take_if(|loss| !is_needed(replicas, log, loss.check)).is_some() {
-            (audit.since, audit.whole_since) = (now, None);
+            audit.resume(now);
         }
         // One read in each interval finds out soon that the whole store is back.
         let is_due = |at: Mono| {
@@ -292,6 +300,8 @@ impl LastCopies {
         let Object::Chunk(_, chunk) = check.object else { unreachable!("only chunks are read") };
         match (check.judge(result), &mut audit.loss) {
             _ if !is_needed(replicas, log, check) => {}
+            (_, Some(Loss { check: failed, .. }))
+                if (failed.object, failed.part) != (check.object, check.part) => {}
             (Finding::Lost(damage @ (Damage::Missing | Damage::Corrupt)), loss) => {
                 (*loss, self.reread_at) = (Some(Loss { check, damage, checked_at: now }), now);
                 self.progress_at = if check.part == Part::Summary { now } else { self.progress_at };
@@ -299,7 +309,7 @@ impl LastCopies {
             }
             (Finding::Intact(_), loss @ Some(_)) => {
                 (*loss, self.recovered_at) = (None, now);
-                (audit.since, audit.whole_since) = (now, None);
+                audit.resume(now);
             }
             (_, Some(loss)) => loss.checked_at = now,
             (Finding::Suspect(again) | Finding::Unknown(again), None) => {
@@ -334,13 +344,28 @@ impl LastCopies {
 }
 
 impl Audit {
-    /// A report ends if it is not repeated, or this replica has read the whole chunk.
+    /// A loss has ended. After a long one, the chunks before it are read again.
+    fn resume(&mut self, now: Mono) {
+        (self.since, self.whole_since) = (now, None);
+        if self.began.after_ms(FOUND_MS) <= now {
+            (self.began, self.footers, self.whole) = (now, Offset(0), Offset(0));
+        }
+    }
+
+    /// Whether the controller's report of a loss concerns this replica, and no read refutes it.
+    fn heeds(&self, replicas: &Replicas, log: LogId, report: &Loss, now: Mono) -> bool {
+        let Object::Chunk(_, chunk) = report.check.object else { return false };
+        let was_read = chunk.next <= self.whole && now < self.began.after_ms(FOUND_MS);
+        chunk.name.base < self.target && !was_read && is_needed(replicas, log, report.check)
+    }
+
+    /// A report that is not repeated becomes this replica's own loss, which a read must clear. A
+    /// new controller may only have forgotten it.
     fn expire_report(&mut self, replicas: &Replicas, log: LogId, now: Mono) {
-        self.reported.take_if(|Loss { check, checked_at, .. }| {
-            checked_at.after_ms(WAIT_MS) <= now
-                || !is_needed(replicas, log, *check)
-                || matches!(check.object, Object::Chunk(_, chunk) if chunk.next <= self.whole)
-        });
+        self.reported = self.reported.filter(|report| self.heeds(replicas, log, report, now));
+        if let Some(old) = self.reported.take_if(|one| one.checked_at.after_ms(WAIT_MS) <= now) {
+            self.loss.get_or_insert(Loss { checked_at: Mono(0), ..old });
+        }
     }
 
     /// The next read, if the manifest lists its chunk.

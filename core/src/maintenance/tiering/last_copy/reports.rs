@@ -1,7 +1,7 @@
 //! The controller tells a waiting node of the lost chunks that it knows, since that node's own
 //! reads may fail, or not reach the damage in time.
 
-use super::{Loss, WAIT_MS, is_needed};
+use super::{Loss, WAIT_MS};
 use crate::context::Context;
 use crate::maintenance::tiering::scrub::{Check, Damage, Object, Part};
 use crate::maintenance::tiering::{Output, Tiering};
@@ -53,11 +53,10 @@ impl Tiering {
         let chunk = replicas.metadata.manifest(place).and_then(|manifest| manifest.object(name));
         let Some((audit, chunk)) = own.audits.get_mut(&log).zip(chunk) else { return };
         let check = Check::new(Object::Chunk(place, *chunk), Part::Whole);
-        if audit.whole < chunk.next && name.base < audit.target && is_needed(replicas, log, check) {
-            let loss = Loss { check, damage: Damage::Unreadable, checked_at: cx.now() };
-            if audit.reported.replace(loss).is_none() {
-                own.warn(replicas, cx, log);
-            }
+        let report = Loss { check, damage: Damage::Unreadable, checked_at: cx.now() };
+        if audit.heeds(replicas, log, &report, cx.now()) && audit.reported.replace(report).is_none()
+        {
+            own.warn(replicas, cx, log);
         }
     }
 }
