@@ -7,6 +7,7 @@ mod coordinators;
 
 use super::World;
 use super::audit::{CLOSED, PATIENCE};
+use crate::check::REMEDIED;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
 use crate::load::wire;
@@ -81,7 +82,7 @@ impl World {
         accept: impl Fn(R) -> Reply<T>,
     ) -> Result<Option<T>, Failure> {
         let to = Destination::of(request);
-        let end = self.now + PATIENCE + self.ledger.transactions.timeout_ms_max * MS;
+        let mut end = self.now + PATIENCE + self.ledger.transactions.timeout_ms_max * MS;
         loop {
             let Some(node) = self.server_of(&to)? else { return Ok(None) };
             let conn = self.connect(None, node);
@@ -93,6 +94,10 @@ impl World {
             self.hang_up(conn);
             match why {
                 Ok(found) => return Ok(Some(found)),
+                // A node that keeps a last copy is a second incident, with its own remedy.
+                Err(_) if self.now > end && check == REMEDIED && self.put_back_kept_chunks() => {
+                    end = self.now + PATIENCE;
+                }
                 Err(why) if self.now > end => {
                     let api = sordini_core::api::row(M::API_KEY).map_or("", |row| row.name);
                     let what = format!("the final audit's {api} to {to} keeps failing: {why}");
