@@ -295,7 +295,9 @@ impl World {
                 }
                 continue; // what it was about to read has changed: clients ask again
             }
-            let after_lost = self.ledger.after_lost(part, at);
+            // Losses are recorded by name, so they may be those of a longer, deleted topic.
+            let end = answer.as_ref().map_or(i64::MAX, |view| view.end);
+            let after_lost = self.ledger.after_lost(part, at).min(end);
             let is_unread = match &answer {
                 Ok(view) => view.records.last().is_none_or(|(last, _)| *last < at),
                 Err(code) => *code == 56,
