@@ -4,6 +4,8 @@
 //! order, and batches leave only from the front. So each meets the producer state that those before
 //! it have left.
 
+use super::producers::{Sequenced, next};
+use super::sequenced;
 use crate::base::RequestId;
 use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
@@ -29,6 +31,8 @@ pub struct Queued {
     pub checked: bool,
     /// The job that has it.
     job: Option<u32>,
+    /// Whether its producer's previous batch has failed, and will be retried.
+    overtakes: bool,
 }
 
 impl Queued {
@@ -52,12 +56,28 @@ impl Queue {
     pub(crate) fn push(&mut self, asker: Asker, batch: Batch, job: Option<u32>) {
         let last = self.0.len();
         let place = mutant!(B27, last, last.min(1));
-        self.0.insert(place, Queued { asker, batch: Some(batch), checked: job.is_some(), job });
+        let (batch, checked) = (Some(batch), job.is_some());
+        self.0.insert(place, Queued { asker, batch, checked, job, overtakes: false });
     }
 
     /// A batch whose turn has come went to a worker.
     pub(crate) fn send_off(&mut self, asker: Asker, job: u32) {
-        self.0.push_front(Queued { asker, batch: None, checked: true, job: Some(job) });
+        let job = Some(job);
+        self.0.push_front(Queued { asker, batch: None, checked: true, job, overtakes: false });
+    }
+
+    /// A batch will be retried, so the one that directly follows it must fail too.
+    pub(crate) fn fail_successor(&mut self, failed: Sequenced) {
+        let wanted = (failed.producer_id, failed.epoch, next(failed.last));
+        let follows = |batch: Sequenced| (batch.producer_id, batch.epoch, batch.first) == wanted;
+        for queued in &mut self.0 {
+            queued.overtakes |= queued.batch.as_ref().and_then(sequenced).is_some_and(follows);
+        }
+    }
+
+    /// Whether the first is such a successor.
+    pub(crate) fn first_overtakes(&self) -> bool {
+        self.0.front().is_some_and(|first| first.overtakes)
     }
 
     /// The place of the batch that a job has.

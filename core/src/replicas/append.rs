@@ -11,6 +11,7 @@ use crate::config::topic::TimestampType;
 use crate::context::{Local, TurnContext};
 use crate::metadata::FeatureLevel;
 use crate::partition::produce::{Allowance, Refusal, Stale, Taken};
+use crate::partition::producers::Sequenced;
 use crate::partition::queue::Asker;
 use crate::partition_answers::{PartDone, PartOp};
 use crate::peers::Peers;
@@ -21,7 +22,7 @@ use crate::waits::Waits;
 use sordini_log::{LogId, Now, Offset, Room};
 use sordini_marks::Mark;
 use sordini_mutant::mutant;
-use sordini_wire::batch::{Batch, BatchBuilder, HEADER_SIZE, NO_SEQUENCE};
+use sordini_wire::batch::{Batch, BatchBuilder, BatchError, HEADER_SIZE, NO_SEQUENCE};
 use sordini_wire::codec::Codec;
 
 impl Replicas {
@@ -169,27 +170,45 @@ impl Replicas {
     ) {
         loop {
             let partition = self.partitions.get_mut(&log).expect("the caller has seen it");
-            let room = self.store.storage.room();
+            let (room, overtakes) = (self.store.storage.room(), partition.queue.first_overtakes());
             let Some((asker, batch, checked)) = self.validation.dequeue(partition, room) else {
                 return;
             };
+            let sequenced = crate::partition::sequenced(&batch);
             let done = match () {
                 () if !self.partitions.leads(log) => PartDone::NotLeader,
                 () if room == Room::ReadOnly || self.lacks_space_for(ctx.now, log, &batch) => {
                     self.store.marks().mark(Mark::WriteRefused);
-                    if let Some(batch) = crate::partition::sequenced(&batch) {
-                        let index = self.partition(log).index;
-                        self.pipelines.fail(asker.id.conn, index, batch);
-                    }
                     PartDone::Full
                 }
+                () if overtakes => PartDone::NotLeader,
                 () if checked => self.append_checked(local, peers, ctx, log, batch),
                 () => self.append(local, peers, ctx, log, batch, asker),
             };
             if matches!(done, PartDone::Later) {
                 return;
             }
+            if let Some(batch) = sequenced {
+                self.keep_order(log, asker, batch, &done);
+            }
             self.partitions.complete_batch(waits, asker, done);
+        }
+    }
+
+    /// If a batch that has left the queue will be retried, so must those behind it.
+    fn keep_order(&mut self, log: LogId, asker: Asker, batch: Sequenced, done: &PartDone) {
+        let partition = self.partitions.get_mut(&log).expect("the caller has seen it");
+        let is_retried = match done {
+            PartDone::Full | PartDone::NotLeader => true,
+            // Java's producer retries its parts. A known producer's sequences keep those in order.
+            PartDone::Refused { why: Refusal::Batch(BatchError::TooLarge { .. }), .. } => {
+                batch.first != batch.last && partition.producers.seen(batch.producer_id).is_none()
+            }
+            _ => false,
+        };
+        if is_retried {
+            partition.queue.fail_successor(batch);
+            self.pipelines.fail(asker.id.conn, partition.index, batch);
         }
     }
 

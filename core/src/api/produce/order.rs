@@ -57,10 +57,12 @@ impl PipelinedBatch {
         };
         let doubts = |(log, _): Leadership| replicas.pipelines.doubts(stream, batch, log);
         let is_doubted = is_unknown && leadership.filter(is_successor).is_some_and(doubts);
-        // A retry would only delay the error of a batch that is too large.
-        let fits = |p: &Partition| records.bytes().len() <= p.config.message_bytes_max as usize;
         let is_behind_retry = overtakes || mutant!(H04, is_doubted, false);
-        let overtakes = is_behind_retry && partition.is_some_and(fits);
+        // A retry would only delay the error of a batch that is too large, unless it has to queue.
+        let fails_now = |p: &Partition| {
+            records.bytes().len() > p.config.message_bytes_max as usize && p.queue.is_empty()
+        };
+        let overtakes = is_behind_retry && partition.is_some_and(|p| !fails_now(p));
         Some(PipelinedBatch {
             stream,
             batch,

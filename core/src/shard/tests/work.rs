@@ -192,6 +192,45 @@ fn settings_that_changed_meanwhile_count() {
 }
 
 #[test]
+fn a_queued_batch_that_is_too_large_is_not_overtaken() {
+    let of = |producer, first, sizes: &[usize]| {
+        let mut batch = BatchBuilder::new(Codec::None).producer(producer, 0, first);
+        sizes.iter().for_each(|n| batch.push(1_700_000_000_000, None, Some(&vec![0; *n]), &[]));
+        produce("small", batch.build())
+    };
+    let batches = [of(5, 0, &[600, 600]), of(5, 2, &[1]), of(5, 3, &[1200]), of(5, 4, &[1])];
+    // So many of them arrive before another producer's batch makes the others queue.
+    for early in 0..3 {
+        let mut rig = slow();
+        rig.create("small", &[("max.message.bytes", "1000")]);
+        batches[..early].iter().for_each(|batch| rig.send_over(CONN, batch));
+        rig.send_over(OTHER, &of(6, 0, &[1]));
+        batches[early..].iter().for_each(|batch| rig.send_over(CONN, batch));
+        while !rig.jobs.is_empty() {
+            rig.work(0);
+        }
+        let codes = [(); 4].map(|()| rig.produced(CONN).expect("a response").0);
+        assert_eq!((codes, rig.end("small")), ([MESSAGE_TOO_LARGE, 6, 6, 6], 1), "{early}");
+    }
+}
+
+#[test]
+fn a_batch_that_outgrows_its_topic_when_recompressed_is_not_overtaken() {
+    let mut rig = slow();
+    rig.create("plain", &[("max.message.bytes", "1000"), ("compression.type", "uncompressed")]);
+    let mut first = BatchBuilder::new(Codec::Gzip).producer(5, 0, 0);
+    (0..2).for_each(|_| first.push(1_700_000_000_000, None, Some(&[0; 600]), &[]));
+    rig.send_over(CONN, &produce("plain", first.build()));
+    rig.send_batch(CONN, "plain", 2);
+    while !rig.jobs.is_empty() {
+        rig.work(0);
+    }
+    rig.send_batch(CONN, "plain", 3);
+    let codes = [(); 3].map(|()| rig.produced(CONN).expect("a response").0);
+    assert_eq!((codes, rig.end("plain")), ([MESSAGE_TOO_LARGE, 6, 6], 0));
+}
+
+#[test]
 fn a_topic_that_is_deleted_meanwhile_is_unknown() {
     let mut rig = slow();
     let mut request = produce("orders", batch(Codec::None, 0, b"value"));
