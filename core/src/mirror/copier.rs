@@ -86,6 +86,8 @@ pub(super) struct Copier {
     /// That of its topic's entry.
     pub revision: u64,
     pub route: Option<Route>,
+    /// When that last changed. Earlier responses are another leader's.
+    pub routed_at: Mono,
     /// Without this, the route's broker may be a deposed leader, whose log end proves nothing.
     pub confirmed: Option<Confirmed>,
     check: Check,
@@ -132,6 +134,7 @@ impl Copier {
             epoch,
             revision: 0,
             route: None,
+            routed_at: Mono::default(),
             confirmed: None,
             check: Check::Due,
             sighted: BTreeMap::new(),
@@ -182,6 +185,12 @@ impl Copier {
 
     pub fn is_verified(&self) -> bool {
         matches!(self.check, Check::Passed(_))
+    }
+
+    /// As `synced`, but no later than the confirmation of the source's leader. A deposed one keeps
+    /// responding that it has no more records.
+    pub fn confirmed_synced(&self) -> Option<Mono> {
+        Some(self.confirmed?.limit(self.synced.filter(|at| *at > self.routed_at)?))
     }
 
     /// Whether its own last records must be read.

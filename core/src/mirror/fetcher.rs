@@ -93,7 +93,7 @@ impl Fetcher {
             self.shared.is_stale |= route.is_some() && copier.confirmed.is_none();
             if route != copier.route {
                 copier.distrust();
-                copier.route = route;
+                (copier.route, copier.routed_at) = (route, port.now());
             }
             if let Some(Route { address, epoch, .. }) = &copier.route {
                 log.decide(Action::FollowEpoch(*epoch));

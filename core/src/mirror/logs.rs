@@ -107,7 +107,7 @@ impl Fetcher {
         let copier = self.copiers.get(&log)?;
         let partition = partition_of(replicas, copier)?;
         let end = partition.high_watermark();
-        let synced = copier.synced.filter(|_| end == partition.end());
+        let synced = copier.confirmed_synced().filter(|_| end == partition.end());
         Some(CopiedEnd { log: log.0, end: end.0, synced_ms: synced.map(|at| now.ms_since(at)) })
     }
 

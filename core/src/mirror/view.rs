@@ -49,8 +49,18 @@ impl Leadership {
 pub(super) struct Confirmed(Mono);
 
 impl Confirmed {
+    #[cfg(test)]
+    pub fn at(time: Mono) -> Confirmed {
+        Confirmed(time)
+    }
+
     pub fn is_since(self, at: Mono) -> bool {
         self.0 >= at
+    }
+
+    /// The latest time up to `at` for which the leader is confirmed.
+    pub fn limit(self, at: Mono) -> Mono {
+        self.0.min(at)
     }
 }
 

@@ -124,6 +124,19 @@ fn deleted_records_are_skipped_in_a_first_copy_or_on_request() {
 }
 
 #[test]
+fn a_source_has_no_more_records_only_as_of_its_leaders_confirmation() {
+    let mut copier = verified(Uuid::ZERO, 0);
+    copier.synced = Some(Mono(20));
+    for (routed_at, confirmed, expected) in
+        [(5, Some(10), Some(10)), (5, Some(30), Some(20)), (5, None, None), (25, Some(22), None)]
+    {
+        copier.routed_at = Mono(routed_at);
+        copier.confirmed = confirmed.map(|at| Confirmed::at(Mono(at)));
+        assert_eq!(copier.confirmed_synced(), expected.map(Mono), "{routed_at} {confirmed:?}");
+    }
+}
+
+#[test]
 fn an_error_starts_a_comparison_where_ids_or_epochs_are_missing() {
     let (logs, id) = (Log { end: 5, ..Log::default() }, Uuid([1; 16]));
     for (topic, epoch, is_trusted) in [(id, 0, true), (id, -1, false), (Uuid::ZERO, 0, false)] {

@@ -111,7 +111,7 @@ pub(super) struct Round {
     listing: Listing,
     /// Until when the source is not asked for `__consumer_offsets`, since it has denied that.
     denied_until: Mono,
-    /// Whether it waits for the records of its offsets, and for open transactions' offsets.
+    /// Whether it has only groups that wait. It then waits for open transactions' offsets.
     is_urgent: bool,
     step: Step,
     line: Line,
@@ -567,7 +567,9 @@ impl Round {
             return None;
         }
         let is_open = |position: &&Position| match self.limit(here.metadata, position) {
-            Some((end, is_final)) => self.is_urgent && !is_final && position.offset > end as i64,
+            Some((end, is_final)) => {
+                !position.may_be_held && !is_final && position.offset > end as i64
+            }
             None => true,
         };
         let logs: BTreeSet<LogId> = self.positions().filter(is_open).map(|one| one.log).collect();
@@ -653,7 +655,9 @@ impl Round {
         }
         match is_whole {
             true if self.is_urgent => self.outcome.whole.push(group.clone()),
-            false if self.is_urgent => self.outcome.is_complete = false,
+            false if self.is_urgent || self.waiting.contains_key(&group) => {
+                self.outcome.is_complete = false;
+            }
             _ => {}
         }
         let is_empty = offsets.is_empty();
@@ -690,7 +694,21 @@ impl Round {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mirror::fixture::port_at;
+    use crate::mirror::fixture::{metadata, port_at, source};
+
+    #[test]
+    fn a_periodic_round_is_incomplete_while_a_waiting_group_lacks_its_records() {
+        let (metadata, group) = (metadata(&[("t", Phase::Mirroring)]), [Str::of("g")]);
+        let topic = metadata.topic("t").expect("a topic");
+        for (waits, end, is_complete) in [(false, 5, true), (true, 5, false), (true, 9, true)] {
+            let mut round = Round::storing((Mono(0), false), topic, &group, 9);
+            round.ends.insert(topic.partitions[0].log, (end, false));
+            round.waiting.extend(waits.then(|| (group[0].clone(), BTreeSet::new())));
+            let found = round.found.remove(0);
+            round.clamp(&metadata, &source(), found);
+            assert_eq!(round.outcome.is_complete, is_complete, "{waits} {end}");
+        }
+    }
 
     #[test]
     fn offsets_follow_a_steady_lag_and_stay_behind_a_stalled_copy() {
