@@ -65,11 +65,13 @@ impl World {
 
     /// An idle journal ends with a seal, which proves that all batches before it were durable.
     pub(super) fn audit_seals(&mut self) -> Result<(), Failure> {
-        for node in self.nodes.iter().filter(|node| node.listening && node.has_plain_journal()) {
-            self.looks.entry(REPORTED).or_default().judge();
-            if !node.platter.is_journal_sealed() {
-                let what = format!("node {} is idle, and its journal is not sealed", node.id);
-                return Err(Failure::new(REPORTED, what));
+        for id in 0..self.nodes.len() {
+            if self.nodes[id].listening && self.nodes[id].has_plain_journal() {
+                self.looks.entry(REPORTED).or_default().judge();
+                // A timer, such as the expiry of offsets, may just have written something.
+                let is_sealed = |world: &World| world.nodes[id].platter.is_journal_sealed();
+                let what = format!("the seal of node {id}'s idle journal");
+                self.run_until(100 * MS, REPORTED, &what, is_sealed)?;
             }
         }
         Ok(())

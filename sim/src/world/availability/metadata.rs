@@ -12,13 +12,39 @@ use sordini_wire::message::metadata::{
     MetadataRequest, MetadataResponse, MetadataResponsePartition,
 };
 
+/// How often a comparison starts over because a mirror has not caught up.
+const COPY_REPEATS_MAX: u32 = 10;
+
+impl World {
+    /// The sum of the end offsets of all mirrored replicas.
+    fn copied_offsets(&self) -> u64 {
+        let nodes = self.nodes.iter().filter(|node| node.up).map(|node| node.shard.node());
+        let copies = nodes.flat_map(|node| {
+            let mirrors = node.metadata().mirrors();
+            node.partitions().values().filter(move |one| mirrors.phase(one.place().0).is_some())
+        });
+        copies.map(|one| one.end().0).sum()
+    }
+}
+
 impl Probe<'_> {
-    /// Nothing is written any more, so every answer must come true within the lag time.
+    /// Clients write nothing any more, so every answer must come true within the lag time.
     pub fn compare_metadata(&mut self) -> Result<(), Failure> {
         let lag = (self.world.scenario.broker.replica_lag_ms * MS).max(1);
         for node in self.majority.0.clone() {
             let what = format!("Metadata of node {node}");
-            let compared = self.operation(&what, &[], lag, |probe| probe.compare_at(node));
+            let mut repeats = 0..COPY_REPEATS_MAX;
+            let compared = loop {
+                let copied = self.world.copied_offsets();
+                let compared = self.operation(&what, &[], lag, |probe| probe.compare_at(node));
+                let was_written = compared.as_ref().is_err_and(|one| one.check == AVAILABLE)
+                    && self.world.copied_offsets() > copied
+                    && repeats.next().is_some();
+                if !self.world.ledger.tolerates("changing ISRs while a mirror copies", was_written)
+                {
+                    break compared;
+                }
+            };
             let compared = compared.map_err(|failure| match failure.check {
                 AVAILABLE => Failure { check: METADATA_TRUE, ..failure },
                 _ => failure,

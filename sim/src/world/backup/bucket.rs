@@ -166,9 +166,14 @@ impl Trial<'_> {
     fn await_cut(&self) -> Result<Promise, Failure> {
         let (promise, since) = self.world(|world| (Promise::of(world), world.now));
         self.world(|world| {
+            let mut end = since + PATIENCE;
             while !world.has_cut_since(since) {
-                if world.now > since + PATIENCE {
-                    return Err(failure("no recovery point is taken"));
+                if world.now > end {
+                    if !world.add_requested_space()? {
+                        return Err(failure("no recovery point is taken"));
+                    }
+                    world.ledger.tolerates("a wait until a full disk is enlarged", true);
+                    end = world.now + PATIENCE;
                 }
                 world.pause(20 * MS)?;
             }

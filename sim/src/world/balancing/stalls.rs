@@ -246,8 +246,8 @@ impl World {
             let percent = disk.saturating_sub(node.platter.free()) * 100 / disk;
             let partitions = metadata.topics().flat_map(|topic| &topic.partitions);
             let own = Vec::from_iter(partitions.filter(|one| one.replicas.contains(&id)));
-            // Its relief may have begun, and wait for the node that takes the replicas.
-            let leaving = own.iter().filter(|one| !one.target.contains(&id));
+            // Its relief may be a running move, or wait for one, which waits for its new node.
+            let added = own.iter().flat_map(|one| one.added());
             // A partition without a working leader cannot leave before its broken replicas return.
             let broken = own
                 .iter()
@@ -257,7 +257,7 @@ impl World {
             (percent > limit && !own.is_empty()).then(|| Defect {
                 what: format!("node {} is {percent} % full", node.id),
                 goal: Goal::DiskSpace,
-                nodes: leaving.flat_map(|one| one.added()).chain(broken).chain([id]).collect(),
+                nodes: added.chain(broken).chain([id]).collect(),
                 is_dead: false,
             })
         };
