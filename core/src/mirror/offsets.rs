@@ -79,6 +79,8 @@ pub(crate) struct Demand<'a> {
 struct Want {
     topics: BTreeSet<TopicId>,
     is_share: bool,
+    /// Whether a share group's last copy lacked its records. Hurrying would not bring them.
+    is_lagging: bool,
     /// A copy must have begun at this time or later.
     since: Mono,
     /// When its last complete copy began.
@@ -238,6 +240,7 @@ impl OffsetCopier {
             || here.metadata.mirrored(&source.name).any(|(_, e)| e.takes_offsets());
         let coordinators = (here.coordinators)();
         if is_wanted && !coordinators.is_empty() {
+            self.periodic.is_hurried = shares.keys().any(|group| !self.wants[group].is_lagging);
             self.periodic.begin_with_all(port, source, coordinators.clone(), shares);
             self.running = Some(Covered { began, from, coordinators });
         } else {
@@ -249,11 +252,16 @@ impl OffsetCopier {
         let (timing, is_complete) = (port.timing, outcome.is_complete);
         let mut covered = self.running.take().expect("a round has ended");
         covered.coordinators.retain(|index| loaded.contains(index));
-        let period_ms = if is_complete { timing.refresh_ms } else { timing.offsets_retry_ms };
+        let is_done = is_complete && outcome.lagging.is_empty();
+        let period_ms = if is_done { timing.refresh_ms } else { timing.offsets_retry_ms };
         self.next.0 = covered.began.after_ms(period_ms).max(port.after_ms(timing.poll_ms));
         if is_complete {
-            let shares = self.wants.values_mut().filter(|want| want.is_share);
-            shares.for_each(|want| want.copied = Some(covered.began));
+            for (group, want) in self.wants.iter_mut().filter(|(_, want)| want.is_share) {
+                want.is_lagging = outcome.lagging.contains(group);
+                if !want.is_lagging {
+                    want.copied = Some(covered.began);
+                }
+            }
             if let Some(last) = self.covered.as_ref().filter(|_| outcome.is_held) {
                 covered.began = last.began;
             }

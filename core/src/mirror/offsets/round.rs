@@ -91,6 +91,8 @@ pub(super) struct Outcome {
     pub is_held: bool,
     /// The groups whose offsets are all stored as the source has them.
     pub whole: Vec<Str>,
+    /// The waiting share groups whose records are not all copied.
+    pub lagging: BTreeSet<Str>,
     pub notes: Vec<Note>,
 }
 
@@ -154,7 +156,7 @@ impl Round {
         shares: BTreeMap<Str, BTreeSet<TopicId>>,
     ) {
         self.begin(port.now(), false, Step::Locating(coordinators));
-        (self.is_hurried, self.waiting) = (!shares.is_empty(), shares);
+        self.waiting = shares;
         let topic = (self.denied_until <= port.now()).then(|| OFFSETS_TOPIC.to_owned());
         self.locator.ask(port, source, Lane::Offsets, Some(Vec::from_iter(topic)));
     }
@@ -655,8 +657,9 @@ impl Round {
         }
         match is_whole {
             true if self.is_urgent => self.outcome.whole.push(group.clone()),
-            false if self.is_urgent || self.waiting.contains_key(&group) => {
-                self.outcome.is_complete = false;
+            false if self.is_urgent => self.outcome.is_complete = false,
+            false if self.waiting.contains_key(&group) => {
+                self.outcome.lagging.insert(group.clone());
             }
             _ => {}
         }
@@ -697,16 +700,16 @@ mod tests {
     use crate::mirror::fixture::{metadata, port_at, source};
 
     #[test]
-    fn a_periodic_round_is_incomplete_while_a_waiting_group_lacks_its_records() {
+    fn a_periodic_round_names_a_waiting_group_that_lacks_its_records() {
         let (metadata, group) = (metadata(&[("t", Phase::Mirroring)]), [Str::of("g")]);
         let topic = metadata.topic("t").expect("a topic");
-        for (waits, end, is_complete) in [(false, 5, true), (true, 5, false), (true, 9, true)] {
+        for (waits, end, lagging) in [(false, 5, 0), (true, 5, 1), (true, 9, 0)] {
             let mut round = Round::storing((Mono(0), false), topic, &group, 9);
             round.ends.insert(topic.partitions[0].log, (end, false));
             round.waiting.extend(waits.then(|| (group[0].clone(), BTreeSet::new())));
             let found = round.found.remove(0);
             round.clamp(&metadata, &source(), found);
-            assert_eq!(round.outcome.is_complete, is_complete, "{waits} {end}");
+            assert_eq!((round.outcome.lagging.len(), round.outcome.is_complete), (lagging, true));
         }
     }
 

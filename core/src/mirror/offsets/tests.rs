@@ -66,6 +66,21 @@ fn a_periodic_round_does_not_overwrite_the_offsets_of_a_later_urgent_one() {
 }
 
 #[test]
+fn a_share_group_that_lacks_its_records_waits_alone() {
+    let want = Want { is_share: true, ..Want::default() };
+    let mut copier = OffsetCopier {
+        running: Some(Covered { began: Mono(0), from: Offset(0), coordinators: vec![0] }),
+        wants: ["a", "b"].map(|group| (Str::of(group), want.clone())).into_iter().collect(),
+        ..Default::default()
+    };
+    let lagging = BTreeSet::from_iter([Str::of("a")]);
+    let outcome = Outcome { is_complete: true, lagging, ..Outcome::default() };
+    copier.end_periodic(&mut port_at(1000), &[0], outcome);
+    assert_eq!(Vec::from_iter(copier.waiting(true).keys().map(|group| &**group)), ["a"]);
+    assert!(copier.covered.is_some());
+}
+
+#[test]
 fn a_group_whose_last_commit_is_on_the_source_is_named() {
     // Its offsets here and there, in successive rounds.
     for (rounds, has_members, expected) in [
