@@ -70,8 +70,10 @@ impl Queue {
     pub(crate) fn fail_successor(&mut self, failed: Sequenced) {
         let wanted = (failed.producer_id, failed.epoch, next(failed.last));
         let follows = |batch: Sequenced| (batch.producer_id, batch.epoch, batch.first) == wanted;
-        for queued in &mut self.0 {
-            queued.overtakes |= queued.batch.as_ref().and_then(sequenced).is_some_and(follows);
+        let is_next =
+            |one: &&mut Queued| one.batch.as_ref().and_then(sequenced).is_some_and(follows);
+        if let Some(successor) = self.0.iter_mut().find(is_next) {
+            successor.overtakes = true;
         }
     }
 

@@ -175,6 +175,7 @@ impl Replicas {
                 return;
             };
             let sequenced = crate::partition::sequenced(&batch);
+            let has_been_away = partition.has_been_away(&batch);
             let done = match () {
                 () if !self.partitions.leads(log) => PartDone::NotLeader,
                 () if room == Room::ReadOnly || self.lacks_space_for(ctx.now, log, &batch) => {
@@ -189,20 +190,27 @@ impl Replicas {
                 return;
             }
             if let Some(batch) = sequenced {
-                self.keep_order(log, asker, batch, &done);
+                self.keep_order(log, asker, (batch, has_been_away), &done);
             }
             self.partitions.complete_batch(waits, asker, done);
         }
     }
 
     /// If a batch that has left the queue will be retried, so must those behind it.
-    fn keep_order(&mut self, log: LogId, asker: Asker, batch: Sequenced, done: &PartDone) {
+    fn keep_order(
+        &mut self,
+        log: LogId,
+        asker: Asker,
+        (batch, has_been_away): (Sequenced, bool),
+        done: &PartDone,
+    ) {
         let partition = self.partitions.get_mut(&log).expect("the caller has seen it");
         let is_retried = match done {
             PartDone::Full | PartDone::NotLeader => true,
             // Java's producer retries its parts. A known producer's sequences keep those in order.
             PartDone::Refused { why: Refusal::Batch(BatchError::TooLarge { .. }), .. } => {
-                batch.first != batch.last && partition.producers.seen(batch.producer_id).is_none()
+                let is_new = partition.producers.seen(batch.producer_id).is_none();
+                batch.first != batch.last && (is_new || has_been_away)
             }
             _ => false,
         };
