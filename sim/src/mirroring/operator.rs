@@ -253,8 +253,11 @@ impl Operator<'_> {
             Cause::Diverged | Cause::Truncated => {
                 place.is_some_and(|place| pair.history.truncated.contains(&place))
             }
-            // Only in the simulator can a new partition start late.
-            Cause::Overtaken if first.at as i64 == pair.kafka.first_offset => first.end == 0,
+            // Only in the simulator can a new partition start late. An election may truncate the
+            // gap before it, whose batches span `i32::MAX` offsets each.
+            Cause::Overtaken if first.at as i64 == pair.kafka.first_offset => {
+                first.end.is_multiple_of(i32::MAX as u64)
+            }
             Cause::Overtaken => place == Some(TRIMMED) && first.at as i64 <= pair.history.deleted,
             Cause::Tombstones => place.is_some_and(|place| pair.history.is_compacted(place)),
             // A broker of the source may not know a new topic yet. That ends by itself.
