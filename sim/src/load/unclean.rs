@@ -147,7 +147,8 @@ impl Unclean {
             return Ok(());
         }
         let batches = split(bytes.clone()).map_err(|e| Failure::new("served_bytes", e.to_string()));
-        for batch in batches? {
+        // An empty batch stands for offsets that `sordini store skip` has given up.
+        for batch in batches?.iter().filter(|batch| batch.header().records_count() > 0) {
             let header = batch.header();
             let place @ (offset, epoch) = (header.base_offset(), header.partition_leader_epoch());
             if *self.seen.entry(place).or_insert(header.crc()) != header.crc() {
