@@ -131,6 +131,11 @@ fn first_node(metadata: &Metadata) -> Option<NodeId> {
 
 /// The newest metadata, and the most complete replica of each partition.
 pub(crate) fn stopped_nodes(host: &dyn Host, paths: &[PathBuf]) -> Result<Found> {
+    read_nodes(host, paths, false)
+}
+
+/// With `takes_removed`, a removed replica of a tiered partition counts if there is no other.
+fn read_nodes(host: &dyn Host, paths: &[PathBuf], takes_removed: bool) -> Result<Found> {
     let (mut source, mut dirs) = (Source::default(), Vec::<Directory>::new());
     for path in paths {
         ensure!(
@@ -166,7 +171,10 @@ pub(crate) fn stopped_nodes(host: &dyn Host, paths: &[PathBuf]) -> Result<Found>
         replicas.sort_by_key(|replica| (replica.is_removed, Reverse(replica.reach)));
         let mut first = replicas.remove(0);
         if first.is_removed {
-            continue;
+            let manifest = metadata.manifest((key.0, key.1 as i32));
+            if !takes_removed || manifest.is_none() || first.log.end == 0 {
+                continue;
+            }
         }
         first.log.others = replicas.into_iter().map(|replica| replica.log).collect();
         best.insert(key, first);

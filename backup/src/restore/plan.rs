@@ -70,7 +70,7 @@ impl Plan {
         if Manifest::is_in(host.disk(), dir) {
             return Plan::from_dirs(host, dirs, point, target, Access::ReadOnly);
         }
-        let mut found = super::stopped_nodes(host, dirs)?;
+        let mut found = super::read_nodes(host, dirs, true)?;
         history::omit(&mut found);
         Plan::new(host, found, dirs, point, target)
     }

@@ -1420,6 +1420,11 @@ pub const MUTANTS: &[Mutant] = &[
         change: "the controller does not tell a returning replica of the lost chunks that it knows",
         known_from: "Sordini 95916d16",
     },
+    Mutant {
+        id: "O53",
+        change: "a replica that was replaced while it was away deletes the records of lost chunks",
+        known_from: "Sordini b4f8de9a",
+    },
 ];
 
 impl Mutant {

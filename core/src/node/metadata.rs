@@ -121,8 +121,20 @@ impl Node {
         }
     }
 
+    /// Deletes the removed replicas whose chunks have been read, and adds the learners that waited.
+    pub(super) fn release_removed(&mut self, ctx: &mut TurnContext<'_>) {
+        let (Lent { tiering, replicas, .. }, cx) = self.lend(ctx);
+        for log in tiering.take_releasable(replicas, &cx) {
+            if let Some(assignment) = self.replicas.release_removed(&self.local, log) {
+                self.apply_assignment(ctx, assignment);
+            }
+        }
+    }
+
     /// A log has a new replica set.
     fn apply_assignment(&mut self, ctx: &mut TurnContext<'_>, mut assignment: Assignment) {
+        let (Lent { tiering, replicas, .. }, cx) = self.lend(ctx);
+        tiering.before_assignment(replicas, &cx, &assignment);
         self.replicas.restart_after_store(&mut self.peers, &mut self.waits, &mut assignment);
         let log = assignment.about.log;
         let Some(role) = self.replicas.begin_assignment(&self.local, ctx.now, &assignment) else {

@@ -69,6 +69,7 @@ impl Node {
                 has_conflicts,
             );
             self.replicas.retry_removals(&mut self.peers, &mut self.waits);
+            self.release_removed(ctx);
             let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
             controller.propose_reassignments(replicas, local, peers, &mut drafting, ctx);
             let (controller, replicas, local, peers, mut drafting) = self.lend_controller();

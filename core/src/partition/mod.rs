@@ -83,7 +83,7 @@ pub struct Partition {
     start_durable: Offset,
     /// What is in the object store, if it is or was tiered.
     remote: Option<Box<remote::RemoteRange>>,
-    /// With tiered storage: the number of the contact with its leader in which it last followed it.
+    /// With tiered storage: the contact in which it last heard its leader or a follower; 0 if none.
     pub(crate) followed_in: u32,
 }
 

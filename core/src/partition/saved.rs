@@ -5,6 +5,7 @@ use super::producers::Producers;
 use super::transactions::Transactions;
 use super::{Partition, remember};
 use bytes::Bytes;
+use sordini_log::format::{self, Part, section};
 use sordini_log::{LogId, Now, Offset, Read, Storage, Wall};
 use sordini_mutant::mutant;
 use sordini_raft::EpochHistory;
@@ -46,6 +47,17 @@ impl Partition {
         save_history(self.end(), self.replicated.replica.log().history(), out);
         self.save_derived(out);
         save_lacks(self.lacks, out);
+    }
+
+    /// What a boot would find.
+    pub(crate) fn saved(&self) -> Saved {
+        let (mut bytes, replica) = (Vec::new(), &self.replicated.replica);
+        self.save(&mut bytes);
+        let version = format::version(Part::Section(section::PARTITION)) as u16;
+        let saved = Saved::load(version, &bytes).expect("it was just saved");
+        let kept =
+            Kept { life: replica.me().life, hard: replica.hard().clone(), ..Kept::default() };
+        Saved { kept, ..saved }
     }
 
     /// The derived state includes all records below this offset, and cannot be rolled back further.

@@ -27,6 +27,7 @@ impl Replicas {
     ) {
         self.remove_partition(waits, log, &PartDone::Deleted);
         self.leaders.forget(log);
+        self.forget_removed(log);
         self.unclaimed.take(log);
         if local.is_clustered() {
             // Another leader may have assigned the offsets that responses here wait for.
@@ -110,8 +111,12 @@ impl Replicas {
             // Without a hard state or records, its creation was interrupted.
             false => saved.kept != Kept::default() || self.store.storage.size(log) > 0,
         };
-        if let Some(saved) = found.filter(is_it) {
-            self.recover_partition(local, about.clone(), saved, now);
+        match found {
+            Some(saved) if is_it(&saved) => {
+                self.recover_partition(local, about.clone(), saved, now)
+            }
+            Some(saved) => self.keep_removed(local.me(), (log, (about.topic, about.index)), saved),
+            None => {}
         }
         let held = self.partitions.get(&log).map(|partition| partition.replicated.replica.me());
         Some(Role {
@@ -146,6 +151,10 @@ impl Replicas {
             (Some(held), Some(assigned)) if held == assigned => return None,
             (Some(_), _) => self.remove_replica(peers, waits, log),
             (None, _) => {}
+        }
+        // A majority may need a voter, but can wait for a learner.
+        if self.removed.contains(log) && assigned.is_none_or(|me| members.learners.contains(&me)) {
+            return None;
         }
         if self.store.storage.contains(log) {
             self.reset_log(log);
@@ -195,13 +204,21 @@ impl Replicas {
     }
 
     /// Removes a replica with all its data. The empty log stays until its topic is deleted: it may
-    /// be assigned here again, and the storage never reuses an id.
+    /// be assigned here again, and the storage never reuses an id. The data of a tiered replica
+    /// that was not following its leader are [kept at first](super::removed).
     pub(super) fn remove_replica(&mut self, peers: &mut Peers, waits: &mut Waits, log: LogId) {
+        let doubted = self.partitions.get(&log).filter(|p| p.has_manifest() && p.followed_in == 0);
+        let doubted = doubted.map(|p| (p.replicated.replica.me().node, p.place(), p.saved()));
         self.remove_partition(waits, log, &PartDone::NotLeader);
         self.transfers.forget_leaving(log);
         self.end_leadership(waits, log);
         self.leaders.report_resignation(peers, self.metadata.feature_level(), log);
-        self.reset_log(log);
+        if let Some((me, place, saved)) = doubted {
+            self.keep_removed(me, (log, place), saved);
+        }
+        if !self.removed.contains(log) {
+            self.reset_log(log);
+        }
     }
 
     /// How many logs of removed replicas are kept, reset.
@@ -215,6 +232,7 @@ impl Replicas {
     /// Resets a log that no replica has here. Segments, start offset, epochs, producers and the
     /// compaction point all go, so a replica that returns begins like one that was never here.
     pub(super) fn reset_log(&mut self, log: LogId) {
+        self.forget_removed(log);
         if mutant!(R07, false, true) {
             self.store.storage.truncate(log, self.store.storage.start(log));
         } else if self.store.storage.end(log) > Offset(0) {

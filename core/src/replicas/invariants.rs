@@ -19,6 +19,7 @@ impl Replicas {
         assert!(self.leading.keys().all(|log| self.partitions.contains_key(log)), "a deleted log");
         self.storage().all_invariants();
         self.partitions.invariants();
+        self.removed_invariants();
         self.validation.invariants(&self.partitions);
         self.send_queue.invariants();
         self.throttle.invariants();

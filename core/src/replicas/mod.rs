@@ -36,6 +36,7 @@ mod read_index;
 pub(crate) mod reader;
 mod recovery;
 pub(crate) mod remote;
+mod removed;
 mod replication;
 mod reserve;
 mod responses;
@@ -76,6 +77,7 @@ use producer_count::ProducerCount;
 use quiescence::NodeWatch;
 use reader::ColdReads;
 use remote::{ReadWarnings, RemoteCache, StoreTasks};
+use removed::Removed;
 use reserve::Reserve;
 use send_queue::SendQueue;
 use sending::Sending;
@@ -96,6 +98,7 @@ pub(crate) struct Replicas {
     pub metadata: MetadataLog,
     pub partitions: Partitions,
     pub unclaimed: Unclaimed,
+    pub removed: Removed,
     aborted_indexes: AbortedIndexes,
 
     pub validation: ValidationQueue,
@@ -140,6 +143,7 @@ impl Replicas {
             metadata: MetadataLog::new(),
             partitions: Partitions::new(is_clustered),
             unclaimed: Unclaimed::default(),
+            removed: Removed::default(),
             aborted_indexes: AbortedIndexes::default(),
             validation: ValidationQueue::default(),
             producer_count: ProducerCount::default(),

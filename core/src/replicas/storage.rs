@@ -50,8 +50,7 @@ impl Replicas {
             Note::CheckpointWanted => self.checkpoints.request_if(local.stage != Stage::Draining),
 
             Note::Cleaned { log, horizon } => {
-                let partition = self.partitions.get_mut(&log).expect("its log is there");
-                partition.transactions.trimmed(horizon);
+                self.partitions.get_mut(&log)?.transactions.trimmed(horizon);
                 self.report_clean_point(peers, log);
             }
             Note::Mended { log, from, to } => {

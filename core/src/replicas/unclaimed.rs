@@ -35,6 +35,14 @@ impl Unclaimed {
         self.0.get(&log).map(|saved| &saved.kept.hard)
     }
 
+    pub(super) fn insert(&mut self, log: LogId, saved: Saved) {
+        self.0.insert(log, saved);
+    }
+
+    pub(super) fn get(&self, log: LogId) -> Option<&Saved> {
+        self.0.get(&log)
+    }
+
     /// A log is assigned to this node, or deleted.
     pub(super) fn take(&mut self, log: LogId) -> Option<Saved> {
         self.0.remove(&log)

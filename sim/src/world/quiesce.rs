@@ -24,6 +24,9 @@ const QUIET: Nanos = 2 * SECOND;
 /// the replaced files are removed, which takes 5 s.
 const NEXT_CLEANING: Nanos = 8 * SECOND;
 
+/// A removed replica reads its chunks for less than this, even on a node with a wrong store.
+const RELEASE: Nanos = 90 * SECOND;
+
 /// The longest time that a closed connection may go on for what is on its way.
 const LINGER: Nanos = 3600 * SECOND;
 
@@ -40,6 +43,8 @@ impl World {
         // A slow link has much on its way.
         let ended = |world: &World| world.links.iter().next().is_none();
         self.run_until(LINGER, "resources", "the closing of all connections", ended)?;
+        let released = |world: &World| !world.has_removed_replicas();
+        self.run_until(RELEASE, "converged", "the deletion of removed replicas", released)?;
         let (since, ends) = (self.now, self.led_logs().map(|(_, p)| (p.log, p.end())).collect());
         self.settle()?;
         self.note_idle_logs(since, &ends);

@@ -394,3 +394,56 @@ fn a_follower_that_returns_to_a_corrupt_chunk_keeps_its_records_until_the_skip()
     });
     until("it is in sync", || isr() == 3);
 }
+
+#[test]
+fn a_replica_that_was_removed_while_it_was_down_keeps_the_records_of_lost_chunks() {
+    let dir = scratch();
+    let [store, aside, saved, restored] = ["s", "aside", "saved", "r"].map(|n| dir.path().join(n));
+    let keys = [options(&url(&store)), vec![NO_POINTS.into()]].concat();
+    let mut cluster = SecuredCluster::found(|_, _| keys.clone());
+    cluster.ok(1, &format!("{CREATE} --replicas 3"), "");
+    cluster.ok(1, "topic alter history --unset local.retention.ms --set min.insync.replicas=3", "");
+    until("all nodes apply it", || {
+        (1..=3).all(|id| !cluster.ok(id, DESCRIBE, "").contains("local.retention"))
+    });
+    cluster.ok(1, PRODUCE, &records(0..250));
+    await_states(|words| cluster.ok(1, words, ""), &["ready"; 3]);
+    cluster.stop(3);
+    cluster.ok(1, "topic alter history --set local.retention.ms=1 --set min.insync.replicas=1", "");
+    await_offload(|words| cluster.ok(1, words, ""));
+    let count = |cluster: &SecuredCluster, of: &str| {
+        partition(&cluster.ok(1, DESCRIBE, ""))[of].as_array().expect("nodes").len()
+    };
+    cluster.ok(1, "reassignment start history-0=1,2", "");
+    until("it is removed", || count(&cluster, "replicas") == 2);
+    // Without a leader, no merge replaces the chunks meanwhile.
+    (1..=2).for_each(|id| cluster.stop(id));
+    fs::rename(store.join("topics"), &aside).expect("removed");
+    cluster.start_all(|_, _| keys.clone());
+
+    let await_warning = |cluster: &SecuredCluster| {
+        until("the node keeps its records", || {
+            cluster.ok(1, "store status", "").contains("It keeps the removed replica")
+        })
+    };
+    await_warning(&cluster);
+    // Neither a new replica on that node nor a crash ends that.
+    cluster.ok(1, "reassignment start history-0=1,2,3", "");
+    until("the node knows of it", || cluster.ok(3, "reassignment list", "").contains("history"));
+    cluster.kill(3);
+    cluster.restart(3, &keys);
+    await_warning(&cluster);
+    cluster.stop(3);
+    copy(&cluster.dir().join("3"), &saved);
+    let (from, to) = (saved.display(), restored.display());
+    offline(&format!("restore {from} --data {to} --node 1 --local-only"));
+    let rescue = start(&restored, &url(&dir.path().join("other")), &[]);
+    await_offload(|words| rescue.ok(words));
+    assert_eq!(rescue.ok(CONSUME), lines(0..250));
+
+    cluster.restart(3, &keys);
+    await_warning(&cluster);
+    copy(&aside, &store.join("topics"));
+    until("the new replica is in sync", || count(&cluster, "in_sync") == 3);
+    assert_eq!(cluster.ok(3, CONSUME, ""), lines(0..250));
+}

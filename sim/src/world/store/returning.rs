@@ -1,5 +1,5 @@
 //! The check `records_kept` on the disks: a node that was away keeps the offloaded records whose
-//! chunk was lost meanwhile.
+//! chunk was lost meanwhile, also if its replica has been removed.
 
 use super::Trouble;
 use crate::check::KEPT;
@@ -32,8 +32,11 @@ pub(super) struct Returned {
     /// The last one for which the node has said that it keeps its records.
     named: Option<String>,
     /// The offsets of its replicas after its last turn.
-    logs: BTreeMap<LogId, (ReplicaId, Range<u64>)>,
+    logs: Logs,
 }
+
+/// The offsets of a node's logs, and the replicas unless they have been removed.
+type Logs = BTreeMap<LogId, (Option<ReplicaId>, Range<u64>)>;
 
 fn overlap(a: &Range<u64>, b: &Range<u64>) -> Range<u64> {
     a.start.max(b.start)..a.end.min(b.end)
@@ -102,11 +105,11 @@ impl World {
     /// The operator puts back the lost chunks of which a node says that it has the last copy.
     /// Returns whether there was one.
     pub(in crate::world) fn put_back_kept_chunks(&mut self) -> bool {
-        let keeping = Vec::from_iter(self.nodes_with_last_copy());
+        let keeping = Vec::from_iter(self.nodes_with_last_copy().map(|id| self.offsets_on(id)));
         let mut kept = self.lost_offloaded_chunks();
         kept.retain(|_, (log, chunk)| {
-            let mut replicas = keeping.iter().filter_map(|id| self.replica_on(*id, *log));
-            replicas.any(|own| !overlap(chunk, &offsets(own)).is_empty())
+            let mut replicas = keeping.iter().filter_map(|logs| logs.get(log));
+            replicas.any(|(_, own)| !overlap(chunk, own).is_empty())
         });
         for key in kept.keys() {
             self.tell(Actor::World, || format!("the operator puts {key} back"));
@@ -126,8 +129,12 @@ impl World {
         if lost.is_empty() || self.is_keyless(id) || self.store.wrong.contains_key(&id) {
             return Ok(());
         }
-        let (logs, metadata) =
+        let (mut logs, metadata) =
             (self.offsets_on(id), self.nodes[id as usize].shard.node().metadata());
+        // What it has copied since its return, a peer had on its disk.
+        for (log, (_, has)) in logs.iter_mut() {
+            has.end = before.get(log).map_or(has.end, |(_, had)| had.end.min(has.end));
+        }
         // An outage must not stop replication for longer.
         let must_wait = self.now < at + if self.ledger.ahead_ms <= 10 { WAIT.0 } else { WAIT.1 };
         let can_read = !self.was_store_troubled(at)
@@ -135,10 +142,15 @@ impl World {
             && self.store.losses.failing.is_empty();
         let is_guarded = metadata.feature_level() >= FeatureLevel::CUSTODY;
         let deleted = |(key, (log, chunk)): (&String, &(LogId, Range<u64>))| {
-            let ((was, had), (is, has)) = (before.get(log)?, logs.get(log)?);
+            let (was, had) = before.get(log)?;
+            let kept_from = match logs.get(log) {
+                Some((is, has)) if is == was || is.is_none() => has.start,
+                _ if self.must_keep_removed(id, *log, &overlap(chunk, had)) => u64::MAX,
+                _ => return None,
+            };
             let (place, name) = objects::name_of(key)?;
             let start = had.start.max(self.store.logs.get(&place)?.start?);
-            let deleted = overlap(chunk, &(start..had.end.min(has.start)));
+            let deleted = overlap(chunk, &(start..had.end.min(kept_from)));
             let manifest = metadata.manifest(place);
             let could_know = manifest.is_some_and(|own| own.object(name).is_some())
                 || manifest.is_none_or(|own| own.end <= name.base) && must_wait;
@@ -148,7 +160,7 @@ impl World {
                     || named.as_ref() == Some(key)
                     || known.contains(key) && self.is_reported(key, at)
             };
-            (was == is && could_know && !deleted.is_empty() && must_keep())
+            (could_know && !deleted.is_empty() && must_keep())
                 .then(|| format!("node {id} deleted {deleted:?} of {log}, although {key} is lost"))
         };
         if let Some(what) = lost.iter().filter(|_| is_guarded).find_map(deleted) {
@@ -167,9 +179,38 @@ impl World {
         self.nodes[id as usize].shard.node().partitions().get(&log)
     }
 
-    fn offsets_on(&self, id: u32) -> BTreeMap<LogId, (ReplicaId, Range<u64>)> {
+    fn offsets_on(&self, id: u32) -> Logs {
         let replicas = self.nodes[id as usize].shard.node().partitions().values();
-        replicas.map(|own| (own.log, (own.replicated.replica.me(), offsets(own)))).collect()
+        let own = replicas.map(|own| (own.log, (Some(own.replicated.replica.me()), offsets(own))));
+        own.chain(self.removed_on(id).map(|(log, offsets)| (log, (None, offsets)))).collect()
+    }
+
+    /// The logs of tiered partitions that have records on a node, but no replica.
+    fn removed_on(&self, id: u32) -> impl Iterator<Item = (LogId, Range<u64>)> {
+        let node = self.nodes[id as usize].shard.node();
+        let (metadata, storage) = (node.metadata(), node.storage());
+        let logs = metadata.manifests().filter_map(|(at, _)| Some(metadata.partition_at(at)?.log));
+        logs.filter(|log| storage.contains(*log) && !node.partitions().contains_key(log))
+            .map(|log| (log, storage.start(log).0..storage.end(log).0))
+            .filter(|(_, offsets)| offsets.end > 0)
+    }
+
+    /// Whether a running node has not yet deleted a removed replica of a tiered partition.
+    pub(in crate::world) fn has_removed_replicas(&self) -> bool {
+        self.nodes.iter().any(|node| node.up && self.removed_on(node.id).next().is_some())
+    }
+
+    /// Whether a log that a node has reset had the last copy of these offsets, and no unclean
+    /// election has made that node the only voter.
+    fn must_keep_removed(&self, id: u32, log: LogId, lost: &Range<u64>) -> bool {
+        let is_voter = self.replica_on(id, log).is_some_and(|own| {
+            let replica = &own.replicated.replica;
+            replica.hard().configuration.voters == [replica.me()]
+        });
+        let mut others = self.nodes.iter().filter_map(|node| self.replica_on(node.id, log));
+        self.nodes[id as usize].shard.node().storage().contains(log)
+            && !is_voter
+            && others.all(|other| overlap(lost, &offsets(other)) != *lost)
     }
 
     /// Whether the controller knows of a loss, and can have told a node that returned then.

@@ -66,6 +66,12 @@ impl Contacts {
         }
     }
 
+    /// Whether the contact with this number has not ended.
+    pub fn lasts(&self, number: u32, now: Mono) -> bool {
+        let mut all = self.by_peer.values();
+        all.any(|known| known.number == number && now < known.heard_at.after_ms(BREAK_MS))
+    }
+
     fn run(&mut self, now: Mono) {
         if std::mem::replace(&mut self.ran_at, now).after_ms(PAUSE_MS) <= now {
             self.resumed_at = now;
@@ -84,6 +90,7 @@ mod tests {
         assert!(first.number > 0 && first.is_settled(at(0)));
         assert_ne!(contacts.renew(NodeId(2), at(0)).number, first.number);
         assert_eq!(contacts.renew(NodeId(1), at(4999)).number, first.number);
+        assert!(contacts.lasts(first.number, at(9998)) && !contacts.lasts(first.number, at(9999)));
 
         let next = contacts.renew(NodeId(1), at(9999));
         assert_ne!(next.number, first.number);

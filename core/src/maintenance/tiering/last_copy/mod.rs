@@ -8,6 +8,7 @@
 //! controller's report is.
 
 mod contacts;
+mod removed;
 mod reports;
 
 use super::invariants::logs_of;
@@ -99,10 +100,7 @@ impl Tiering {
         cx: &Context<'_, '_>,
         Inbound { from, log, message, .. }: &Inbound,
     ) -> bool {
-        // Below that level, no command could end the wait.
-        let is_guarded = cx.local.config.remote.is_enabled
-            && replicas.metadata.feature_level() >= FeatureLevel::CUSTODY
-            && *log != LogId::METADATA;
+        let is_guarded = is_guarded(replicas, cx) && *log != LogId::METADATA;
         let Some(partition) = is_guarded.then(|| replicas.partitions.get(log)).flatten() else {
             return false;
         };
@@ -112,13 +110,18 @@ impl Tiering {
             return false;
         }
         let has_store = !self.custody.has_wrong_store(cx.now());
+        let is_exchange = match message.body {
+            Body::Append(_) => true,
+            Body::Appended { .. } => !own.contacts.lasts(partition.followed_in, cx.now()),
+            _ => false,
+        };
         if let Some(target) = partition.offloaded_by(&message.body)
-            && mutant!(O48, own.holds(replicas, cx, (*log, target), has_store), false)
+            && mutant!(O48, own.waits(replicas, cx, (*log, target), has_store), false)
         {
-            own.waits_until = cx.now().after_ms(WAIT_MS);
+            replicas.partitions.note_followed(*log, 0);
             return true;
         }
-        if matches!(message.body, Body::Append(_)) && contact.is_settled(cx.now()) {
+        if is_exchange && contact.is_settled(cx.now()) {
             replicas.partitions.note_followed(*log, contact.number);
         }
         false
@@ -161,8 +164,7 @@ impl LastCopies {
             self.prune_at = now.after_ms(WAIT_MS);
             self.audits.retain(|log, audit| {
                 audit.expire_report(replicas, *log, now);
-                let has_records = |start| start < audit.target;
-                replicas.partitions.get(log).is_some_and(|own| has_records(own.start()))
+                replicas.local_records(*log).is_some_and(|(_, local)| local.start < audit.target)
                     && (audit.loss.is_some() || now < audit.asked_at.after_ms(FOUND_MS))
             });
         }
@@ -187,19 +189,36 @@ impl LastCopies {
     fn describe(&self, replicas: &Replicas, log: LogId) -> Option<String> {
         let audit = self.audits.get(&log)?;
         let Loss { check, damage, .. } = audit.loss.or(audit.reported)?;
-        let Object::Chunk(_, chunk) = check.object else { return None };
-        let partition =
-            replicas.partitions.get(&log).filter(|_| is_needed(replicas, log, check))?;
+        let Object::Chunk((topic, index), chunk) = check.object else { return None };
+        let (_, local) = replicas.local_records(log).filter(|_| is_needed(replicas, log, check))?;
+        let effect = match replicas.removed.contains(log) {
+            true => "keeps the removed replica, and takes no new one of that partition,",
+            false => "stays out of their ISRs",
+        };
         Some(format!(
-            "{KEEPS_RECORDS}, such as those of {}-{} from offset {}, because {} is {damage}. It \
-             stays out of their ISRs until the object is back. Before `sordini store skip` or \
-             `sordini store move` gives them up, stop it and copy its data directory, for `sordini \
-             restore --local-only`",
-            partition.name,
-            partition.index,
-            chunk.name.base.max(partition.start()),
+            "{KEEPS_RECORDS}, such as those of {}-{index} from offset {}, because {} is {damage}. \
+             It {effect} until the object is back. Before `sordini store skip` or `sordini store \
+             move` gives them up, stop it and copy its data directory, for `sordini restore \
+             --local-only`",
+            replicas.metadata.topic_by_id(topic)?.name,
+            chunk.name.base.max(local.start),
             check.object.key(),
         ))
+    }
+
+    /// Like [`LastCopies::holds`], and lets the controller know of a wait.
+    fn waits(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &Context<'_, '_>,
+        records: (LogId, Offset),
+        has_store: bool,
+    ) -> bool {
+        let holds = self.holds(replicas, cx, records, has_store);
+        if holds {
+            self.waits_until = cx.now().after_ms(WAIT_MS);
+        }
+        holds
     }
 
     /// Whether a replica must still keep its records below `target`. Its own findings count only
@@ -213,7 +232,7 @@ impl LastCopies {
     ) -> bool {
         let now = cx.now();
         let audit = self.audits.entry(log).or_default();
-        let is_new = audit.target <= replicas.partition(log).start();
+        let is_new = replicas.local_records(log).is_none_or(|(_, own)| audit.target <= own.start);
         if is_new || audit.loss.is_none() && audit.asked_at.after_ms(FOUND_MS) <= now {
             *audit = Audit { began: now, since: now, ..Audit::default() };
         }
@@ -370,13 +389,13 @@ impl Audit {
 
     /// The next read, if the manifest lists its chunk.
     fn next(&mut self, replicas: &Replicas, log: LogId, now: Mono) -> Option<Check> {
-        let partition = replicas.partitions.get(&log)?;
-        let manifest = replicas.metadata.manifest(partition.place())?;
-        let (start, target) = (partition.start().max(manifest.start), self.target);
+        let (place, local) = replicas.local_records(log)?;
+        let manifest = replicas.metadata.manifest(place)?;
+        let (start, target) = (local.start.max(manifest.start), self.target);
         let read = |from: Offset, part| {
             let from = Some(from.max(start)).filter(|from| *from < target)?;
             let chunk = manifest.chunks_from(from).iter().find(|chunk| !chunk.is_gap())?;
-            let object = Object::Chunk(partition.place(), *chunk);
+            let object = Object::Chunk(place, *chunk);
             (chunk.name.base < target).then(|| Check::new(object, part))
         };
         let footer = read(self.footers, Part::Summary);
@@ -391,10 +410,15 @@ impl Audit {
     }
 }
 
+/// Below that feature level, no command could end a wait.
+fn is_guarded(replicas: &Replicas, cx: &Context<'_, '_>) -> bool {
+    cx.local.config.remote.is_enabled && replicas.metadata.feature_level() >= FeatureLevel::CUSTODY
+}
+
 /// Whether the manifest lists a chunk, and the replica has some of its records.
 fn is_needed(replicas: &Replicas, log: LogId, check: Check) -> bool {
     let Object::Chunk(place, chunk) = check.object else { return false };
     let manifest = replicas.metadata.manifest(place).filter(|m| m.object(chunk.name).is_some());
-    let own = replicas.partitions.get(&log).zip(manifest);
-    own.is_some_and(|(own, m)| own.start().max(m.start) < chunk.next.min(own.end()))
+    let own = replicas.local_records(log).zip(manifest);
+    own.is_some_and(|((_, own), m)| own.start.max(m.start) < chunk.next.min(own.end))
 }

@@ -30,7 +30,8 @@ impl Tiering {
             let Object::Chunk(place, chunk) = object else { continue };
             let Some(partition) = replicas.metadata.partition_at(place) else { continue };
             let (log, leader) = (partition.log, replicas.leader_node(cx.local, partition.log));
-            for node in partition.replicas.iter().filter(|node| waiting.contains(node)) {
+            // Any of them may have a removed replica.
+            for node in waiting {
                 if mutant!(O52, Some(*node) != leader, false) {
                     let body = CutBody::Repair(chunk.name);
                     out.push(Output::Cut(*node, CutMessage { cut: 0, serial: 0, log, body }));
@@ -49,7 +50,7 @@ impl Tiering {
         (log, name): (LogId, ChunkName),
     ) {
         let own = &mut self.last_copies;
-        let Some(place) = replicas.partitions.get(&log).map(|own| own.place()) else { return };
+        let Some(place) = replicas.local_records(log).map(|(place, _)| place) else { return };
         let chunk = replicas.metadata.manifest(place).and_then(|manifest| manifest.object(name));
         let Some((audit, chunk)) = own.audits.get_mut(&log).zip(chunk) else { return };
         let check = Check::new(Object::Chunk(place, *chunk), Part::Whole);

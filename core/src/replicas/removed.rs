@@ -1,0 +1,85 @@
+//! The logs of removed replicas that may have the last copy of offloaded records.
+//!
+//! A replica that was away still has records that the others have offloaded since. Its log is reset
+//! only after tiering has read their chunks, and a new learner on this node waits until then.
+
+use super::Replicas;
+use super::events::Assignment;
+use crate::context::Local;
+use crate::metadata::PartitionId;
+use crate::partition::{About, Saved};
+use sordini_btree::BTreeMap;
+use sordini_log::{LogId, Offset};
+use sordini_mutant::mutant;
+use sordini_raft::NodeId;
+use std::ops::Range;
+
+/// See the module. [`Unclaimed`](super::unclaimed::Unclaimed) has their state.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Removed(BTreeMap<LogId, (PartitionId, Range<Offset>)>);
+
+impl Removed {
+    pub fn logs(&self) -> Vec<LogId> {
+        self.0.keys().copied().collect()
+    }
+
+    pub fn contains(&self, log: LogId) -> bool {
+        self.0.contains_key(&log)
+    }
+}
+
+impl Replicas {
+    /// The partition and the local offsets of a replica, also of a removed one.
+    pub(crate) fn local_records(&self, log: LogId) -> Option<(PartitionId, Range<Offset>)> {
+        let own = self.partitions.get(&log).map(|own| (own.place(), own.start()..own.end()));
+        own.or_else(|| self.removed.0.get(&log).cloned())
+    }
+
+    /// Keeps the log of a replica that has left this node, `me`, if its partition has a manifest.
+    pub(super) fn keep_removed(
+        &mut self,
+        me: NodeId,
+        (log, place): (LogId, PartitionId),
+        saved: Saved,
+    ) {
+        let storage = &mut self.store.storage;
+        let end = storage.end(log);
+        let is_kept =
+            saved.kept.has_left(me) && end > Offset(0) && self.metadata.manifest(place).is_some();
+        if !mutant!(O53, is_kept, false) {
+            return;
+        }
+        if !self.removed.contains(log) {
+            let start = storage.start(log).max(Offset(saved.kept.hard.floor)).min(end);
+            self.removed.0.insert(log, (place, start..end));
+            // A new generation voids the reads that are in flight for the replica.
+            storage.truncate(log, end);
+        }
+        self.unclaimed.insert(log, saved);
+    }
+
+    /// A log is reset or deleted.
+    pub(super) fn forget_removed(&mut self, log: LogId) {
+        if self.removed.0.remove(&log).is_some() {
+            self.unclaimed.take(log);
+        }
+    }
+
+    /// Resets a kept log. Returns the current assignment, which may have a learner for this node.
+    pub(crate) fn release_removed(&mut self, local: &Local, log: LogId) -> Option<Assignment> {
+        let ((topic, index), _) = self.removed.0.get(&log)?.clone();
+        self.reset_log(log);
+        let known = self.metadata.topic_by_id(topic)?;
+        let (name, members) = (known.name.clone(), known.partition(index)?.members.clone());
+        let config = self.metadata.topic_config(&local.config, &name);
+        let about = About { log, topic, name, index, config };
+        Some(Assignment { dir: known.dir(index as usize), about, members, begins: false })
+    }
+
+    pub(super) fn removed_invariants(&self) {
+        for (log, (_, offsets)) in self.removed.0.iter() {
+            assert!(!self.partitions.contains_key(log), "{log}: a removed replica is in use");
+            assert_eq!(self.storage().end(*log), offsets.end, "{log}: a removed replica changed");
+        }
+    }
+}
