@@ -115,6 +115,7 @@ impl Replicas {
             Some(saved) if is_it(&saved) => {
                 self.recover_partition(local, about.clone(), saved, now)
             }
+            Some(saved) if self.removed.contains(log) => self.unclaimed.insert(log, saved),
             Some(saved) => self.keep_removed(local.me(), (log, (about.topic, about.index)), saved),
             None => {}
         }
@@ -207,7 +208,9 @@ impl Replicas {
     /// be assigned here again, and the storage never reuses an id. The data of a tiered replica
     /// that was not following its leader are [kept at first](super::removed).
     pub(super) fn remove_replica(&mut self, peers: &mut Peers, waits: &mut Waits, log: LogId) {
-        let doubted = self.partitions.get(&log).filter(|p| p.has_manifest() && p.followed_in == 0);
+        // The manifest may have come with the same commit, and not be followed yet.
+        let is_tiered = |p: &Partition| self.metadata.manifest(p.place()).is_some();
+        let doubted = self.partitions.get(&log).filter(|p| p.followed_in == 0 && is_tiered(p));
         let doubted = doubted.map(|p| (p.replicated.replica.me().node, p.place(), p.saved()));
         self.remove_partition(waits, log, &PartDone::NotLeader);
         self.transfers.forget_leaving(log);

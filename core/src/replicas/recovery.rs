@@ -191,17 +191,7 @@ impl Replicas {
         }
         self.unclaimed = Unclaimed::new(saved);
         // The last process may have ended before it reset the logs of removed replicas.
-        let tiered = self.metadata.manifests().map(|(place, _)| place);
-        let tiered = tiered.filter_map(|at| Some((self.metadata.partition_at(at)?.log, at)));
-        let tiered = BTreeMap::from_iter(tiered);
-        for log in self.unclaimed.removed(&self.partitions, &self.metadata, local.me()) {
-            if let Some((place, saved)) = tiered.get(&log).zip(self.unclaimed.get(log)) {
-                self.keep_removed(local.me(), (log, *place), saved.clone());
-            }
-            if !self.removed.contains(log) {
-                self.reset_log(log);
-            }
-        }
+        self.recover_removed(local.me());
         Ok(())
     }
 

@@ -43,19 +43,39 @@ impl Replicas {
         saved: Saved,
     ) {
         let storage = &mut self.store.storage;
-        let end = storage.end(log);
+        let (start, end) =
+            (storage.start(log).max(Offset(saved.kept.hard.floor)), storage.end(log));
         let is_kept =
             saved.kept.has_left(me) && end > Offset(0) && self.metadata.manifest(place).is_some();
-        if !mutant!(O53, is_kept, false) {
-            return;
-        }
-        if !self.removed.contains(log) {
-            let start = storage.start(log).max(Offset(saved.kept.hard.floor)).min(end);
-            self.removed.0.insert(log, (place, start..end));
+        if mutant!(O53, is_kept, false) {
             // A new generation voids the reads that are in flight for the replica.
             storage.truncate(log, end);
+            self.removed.0.insert(log, (place, start.min(end)..end));
+            self.unclaimed.insert(log, saved);
         }
-        self.unclaimed.insert(log, saved);
+    }
+
+    /// Resets or keeps the logs of replicas that were removed from this node in an earlier process.
+    pub(super) fn recover_removed(&mut self, me: NodeId) {
+        let tiered = self.metadata.manifests().map(|(place, _)| place);
+        let tiered = tiered.filter_map(|at| Some((self.metadata.partition_at(at)?.log, at)));
+        let tiered = BTreeMap::from_iter(tiered);
+        for log in self.unclaimed.removed(&self.partitions, &self.metadata, me) {
+            let Some((&place, saved)) = tiered.get(&log).zip(self.unclaimed.get(log)) else {
+                self.reset_log(log);
+                continue;
+            };
+            self.keep_removed(me, (log, place), saved.clone());
+            if self.removed.contains(log) {
+                continue;
+            }
+            self.reset_log(log);
+            // The assignment of a learner that has waited is not applied again by itself.
+            let members = self.metadata.partition_at(place).map(|known| &known.members);
+            if members.is_some_and(|members| self.partitions.own_replica(me, members).is_some()) {
+                self.removed.0.insert(log, (place, Offset(0)..Offset(0)));
+            }
+        }
     }
 
     /// A log is reset or deleted.

@@ -30,6 +30,15 @@ impl Replicas {
     ) -> Cause {
         let configuration = members.clone();
         let Some(partition) = self.partitions.get(&about.log) else {
+            let own = self.partitions.own_replica(local.me(), members);
+            let has_records = self.local_records(about.log).is_some_and(|(_, own)| !own.is_empty());
+            if has_records && own.is_some_and(|own| !members.learners.contains(&own)) {
+                ctx.facts.push(Fact::Warning(format!(
+                    "{}-{}: this node is needed as a voter, so it deletes its removed replica, \
+                     although the chunks of its records may be lost",
+                    about.name, about.index
+                )));
+            }
             return Cause::Configure(configuration);
         };
         let replica = &partition.replicated.replica;

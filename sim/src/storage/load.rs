@@ -105,6 +105,8 @@ impl Load {
             return;
         }
         let to = bases[self.chance.index(near)];
+        // A cut at the end only begins a new generation.
+        let to = if to.0 % 8 == 7 { rig.storage.end(log) } else { to };
         let seq = rig.storage.truncate(log, to);
         rig.put(seq, JournalEntry::Truncate { log, to });
     }

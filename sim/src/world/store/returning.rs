@@ -49,7 +49,8 @@ fn offsets(replica: &Partition) -> Range<u64> {
 impl World {
     /// A process starts.
     pub(in crate::world) fn note_return(&mut self, id: u32) {
-        self.store.returned.remove(&id);
+        let mut removed = self.store.returned.remove(&id).unwrap_or_default().logs;
+        removed.retain(|_, (replica, _)| replica.is_none());
         let mut lost = self.lost_offloaded_chunks();
         // A peer that was not away has the same records, and may pass on a recent local start.
         let was_here = |node: &&Node| {
@@ -64,7 +65,7 @@ impl World {
             replicas.all(|own| overlap(chunk, &offsets(own)).is_empty())
         });
         if !lost.is_empty() {
-            let logs = self.offsets_on(id);
+            let logs = Some(self.offsets_on(id)).filter(|logs| !logs.is_empty()).unwrap_or(removed);
             let known =
                 lost.keys().filter(|key| self.is_reported(key, self.now)).cloned().collect();
             self.store
@@ -131,6 +132,9 @@ impl World {
         }
         let (mut logs, metadata) =
             (self.offsets_on(id), self.nodes[id as usize].shard.node().metadata());
+        if logs.is_empty() {
+            logs = before.clone(); // it has not recovered yet
+        }
         // What it has copied since its return, a peer had on its disk.
         for (log, (_, has)) in logs.iter_mut() {
             has.end = before.get(log).map_or(has.end, |(_, had)| had.end.min(has.end));
@@ -200,12 +204,12 @@ impl World {
         self.nodes.iter().any(|node| node.up && self.removed_on(node.id).next().is_some())
     }
 
-    /// Whether a log that a node has reset had the last copy of these offsets, and no unclean
-    /// election has made that node the only voter.
+    /// Whether a log that a node has reset had the last copy of these offsets, and that node is
+    /// not needed as a voter at once.
     fn must_keep_removed(&self, id: u32, log: LogId, lost: &Range<u64>) -> bool {
         let is_voter = self.replica_on(id, log).is_some_and(|own| {
             let replica = &own.replicated.replica;
-            replica.hard().configuration.voters == [replica.me()]
+            !replica.hard().configuration.learners.contains(&replica.me())
         });
         let mut others = self.nodes.iter().filter_map(|node| self.replica_on(node.id, log));
         self.nodes[id as usize].shard.node().storage().contains(log)
