@@ -27,7 +27,6 @@ use sordini_wire::message::alter_partition_reassignments::{
 use sordini_wire::message::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
-use std::collections::BTreeMap;
 use std::time::Duration;
 use survey::{Move, Place, Survey};
 
@@ -137,7 +136,6 @@ pub fn execute(
     if args.json || !moves.is_empty() {
         plan::show(survey, moves, args)?;
     }
-    guard_last_copies(cluster, survey, moves, args)?;
     match moves.is_empty() {
         true => remark(args.json, "nothing to move\n"),
         false => carry_out(cluster, timeout, moves, args),
@@ -155,7 +153,7 @@ pub fn decommission(args: &DecommissionArgs) -> Result<()> {
     let leaving = leaving.with_context(|| {
         format!("node {id} does not belong to the cluster; `sordini cluster` lists the nodes")
     })?;
-    leaving.role = Role::Leaving;
+    let is_running = std::mem::replace(&mut leaving.role, Role::Leaving) != Role::Down;
     let mark = |cluster: &mut Cluster, operation, validate_only| {
         let change = (DECOMMISSION, operation, "true");
         cluster.with_retries(timeout, |c| alter_broker(c, Some(id), change, validate_only))
@@ -211,7 +209,9 @@ pub fn decommission(args: &DecommissionArgs) -> Result<()> {
     });
     let moves = planned.ok().flatten().unwrap_or(moves);
     plan::show(&survey, &moves, &args.moves)?;
-    guard_last_copies(&mut cluster, &survey, &moves, &args.moves)?;
+    if is_running {
+        last_copy::warn_of_wait(&mut cluster, id);
+    }
     if args.moves.dry_run {
         return Ok(());
     }
@@ -248,7 +248,6 @@ pub fn set_replicas(broker: &BrokerArg, topic: &str, replicas: u16, args: &MoveA
     if args.json || !moves.is_empty() {
         plan::show(&survey, &moves, args)?;
     }
-    guard_last_copies(&mut cluster, &survey, &moves, args)?;
     // The controller would go on growing the topic to an older number.
     let configs = describe_configs(&mut cluster, topic, None)?;
     if !args.dry_run && configs.iter().any(|config| config.name == *WANTED_REPLICAS) {
@@ -271,23 +270,6 @@ pub fn allow(args: &AllowArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     cluster.with_retries(args.broker.timeout(), |c| alter_broker(c, None, change, false))?;
     Ok(print(&format!("a node with a certificate for {} {verb} join\n", args.host))?)
-}
-
-fn guard_last_copies(
-    cluster: &mut Cluster,
-    survey: &Survey,
-    moves: &[Move],
-    args: &MoveArgs,
-) -> Result<()> {
-    let targets = BTreeMap::from_iter(moves.iter().map(|one| ((&one.topic, one.index), &one.to)));
-    let mut losing = Vec::new();
-    for partition in &survey.partitions {
-        if let Some(to) = targets.get(&(&partition.topic, partition.index)) {
-            let nodes = partition.lagging.iter().filter(|node| !to.contains(&NodeId(**node)));
-            losing.extend(nodes.map(|node| (&*partition.topic, partition.index, *node)));
-        }
-    }
-    last_copy::guard(cluster, &losing, !args.yes && !args.dry_run)
 }
 
 fn carry_out(

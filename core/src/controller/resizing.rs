@@ -201,6 +201,8 @@ impl Controller {
         nodes
             .find(|node| {
                 metadata.is_leaving(*node) && !votes(*node) && metadata.replicas_on(*node) == 0
+ // Its directory may have the last copy of offloaded records.
+ && !replicas.health.awaiting_chunks.contains(node)
             })
             .filter(|_| settled == Some(members.version))
     }

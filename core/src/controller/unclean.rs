@@ -11,6 +11,7 @@
 use super::{Controller, Drafting};
 use crate::config::topic::TopicConfig;
 use crate::context::{Local, TurnContext};
+use crate::metadata::placement::planner::{Node, Role};
 use crate::metadata::{Admin, FeatureLevel, Metadata, PartitionId, ResourceKind};
 use crate::peers::Peers;
 use crate::peers::frame::{Frame, LogPosition, Unclean, UncleanStep};
@@ -290,8 +291,13 @@ impl Controller {
         ctx: &mut TurnContext<'_>,
         (place, best): (PartitionId, Option<(LogPosition, ReplicaId)>),
     ) {
-        let (nodes, survivor) =
+        let (mut nodes, survivor) =
             (self.planner_nodes(replicas, local, peers), best.map(|(_, id)| id));
+        // An empty replica would replace a removed one, which may be a lost chunk's last copy.
+        let keeps = |node: &Node| replicas.health.keeping_removed.contains(&node.id);
+        if survivor.is_none() && nodes.iter().any(|node| node.role == Role::Open && !keeps(node)) {
+            nodes.iter_mut().filter(|node| keeps(node)).for_each(|node| node.role = Role::Down);
+        }
         let log = self.proposed.partition_at(place).map(|partition| partition.log);
         let reported = log.and_then(|log| replicas.leaders.epoch(log));
         let known = reported.max(best.map(|(position, _)| position.epoch)).unwrap_or(0);

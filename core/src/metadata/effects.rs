@@ -163,7 +163,7 @@ impl Metadata {
     }
 
     /// Where each log belongs.
-    fn places(&self) -> BTreeMap<LogId, (TopicId, i32)> {
+    pub(crate) fn places(&self) -> BTreeMap<LogId, (TopicId, i32)> {
         let own = |topic: &Topic| {
             let id = topic.id;
             let logs = (0..).zip(&topic.partitions).map(move |(index, p)| (p.log, (id, index)));

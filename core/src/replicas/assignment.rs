@@ -208,8 +208,7 @@ impl Replicas {
     /// be assigned here again, and the storage never reuses an id. The data of a tiered replica
     /// that was not following its leader are [kept at first](super::removed).
     pub(super) fn remove_replica(&mut self, peers: &mut Peers, waits: &mut Waits, log: LogId) {
-        // The manifest may have come with the same commit, and not be followed yet.
-        let is_tiered = |p: &Partition| self.metadata.manifest(p.place()).is_some();
+        let is_tiered = |p: &Partition| self.is_tiered(p.place());
         let doubted = self.partitions.get(&log).filter(|p| p.followed_in == 0 && is_tiered(p));
         let doubted = doubted.map(|p| (p.replicated.replica.me().node, p.place(), p.saved()));
         self.remove_partition(waits, log, &PartDone::NotLeader);

@@ -5,8 +5,9 @@
 
 use super::Replicas;
 use super::events::Assignment;
+use crate::config::remote;
 use crate::context::Local;
-use crate::metadata::PartitionId;
+use crate::metadata::{PartitionId, Resource};
 use crate::partition::{About, Saved};
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Offset};
@@ -23,6 +24,10 @@ impl Removed {
         self.0.keys().copied().collect()
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub fn contains(&self, log: LogId) -> bool {
         self.0.contains_key(&log)
     }
@@ -35,18 +40,24 @@ impl Replicas {
         own.or_else(|| self.removed.0.get(&log).cloned())
     }
 
-    /// Keeps the log of a replica that has left this node, `me`, if its partition has a manifest.
+    /// Old metadata may lack the manifest of a partition whose records have been offloaded since.
+    pub(super) fn is_tiered(&self, place: PartitionId) -> bool {
+        let topic = self.metadata.topic_by_id(place.0).map(|topic| Resource::topic(&topic.name));
+        self.metadata.manifest(place).is_some()
+            || topic.is_some_and(|topic| remote::is_tiered(self.metadata.configs(&topic)))
+    }
+
+    /// Keeps the log of a replica that has left this node, `me`, if its partition is tiered.
     pub(super) fn keep_removed(
         &mut self,
         me: NodeId,
         (log, place): (LogId, PartitionId),
         saved: Saved,
     ) {
-        let storage = &mut self.store.storage;
+        let (is_tiered, storage) = (self.is_tiered(place), &mut self.store.storage);
         let (start, end) =
             (storage.start(log).max(Offset(saved.kept.hard.floor)), storage.end(log));
-        let is_kept =
-            saved.kept.has_left(me) && end > Offset(0) && self.metadata.manifest(place).is_some();
+        let is_kept = saved.kept.has_left(me) && end > Offset(0) && is_tiered;
         if mutant!(O53, is_kept, false) {
             // A new generation voids the reads that are in flight for the replica.
             storage.truncate(log, end);
@@ -57,11 +68,11 @@ impl Replicas {
 
     /// Resets or keeps the logs of replicas that were removed from this node in an earlier process.
     pub(super) fn recover_removed(&mut self, me: NodeId) {
-        let tiered = self.metadata.manifests().map(|(place, _)| place);
-        let tiered = tiered.filter_map(|at| Some((self.metadata.partition_at(at)?.log, at)));
-        let tiered = BTreeMap::from_iter(tiered);
-        for log in self.unclaimed.removed(&self.partitions, &self.metadata, me) {
-            let Some((&place, saved)) = tiered.get(&log).zip(self.unclaimed.get(log)) else {
+        let logs = self.unclaimed.removed(&self.partitions, &self.metadata, me);
+        let places = if logs.is_empty() { BTreeMap::new() } else { self.metadata.places() };
+        for log in logs {
+            let place = places.get(&log).filter(|place| self.is_tiered(**place));
+            let Some((&place, saved)) = place.zip(self.unclaimed.get(log)) else {
                 self.reset_log(log);
                 continue;
             };

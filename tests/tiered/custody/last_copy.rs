@@ -385,9 +385,6 @@ fn a_follower_that_returns_to_a_corrupt_chunk_keeps_its_records_until_the_skip()
     });
     let isr = || partition(&ok(DESCRIBE))["in_sync"].as_array().expect("nodes").len();
     until("it is not in sync", || isr() == 2);
-    let moved = cluster.run(1, "reassignment start history-0=1,2 --dry-run", "");
-    let warnings = text(&moved.stderr);
-    assert!(warnings.contains("node 3 may have the last copy"), "{warnings}");
     until("the skip names the node", || {
         let out = cluster.run(1, "store skip history --offset 0 --yes", "");
         out.status.success() && text(&out.stderr).contains("node 3 was away")

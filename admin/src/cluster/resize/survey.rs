@@ -34,8 +34,6 @@ pub struct Partition {
     pub index: i32,
     pub is_internal: bool,
     pub has_leader: bool,
-    /// The running nodes whose replica is not in the ISR.
-    pub lagging: Vec<i32>,
     /// Of its largest replica.
     pub bytes: u64,
     /// It is pinned while it has no leader or is being reassigned.
@@ -125,13 +123,7 @@ impl Survey {
                 let now = || partition.replica_nodes.iter().copied().map(NodeId).collect();
                 let replicas: Vec<NodeId> = target.cloned().unwrap_or_else(now);
                 let (wanted, is_pinned) = (replicas.len(), target.is_some() || !has_leader);
-                let mut lagging = partition.replica_nodes.clone();
-                lagging.retain(|node| {
-                    !partition.isr_nodes.contains(node)
-                        && metadata.brokers.iter().any(|broker| broker.node_id == *node)
-                });
                 partitions.push(Partition {
-                    lagging,
                     bytes: sizes.get(&place).copied().unwrap_or(0),
                     topic: place.0,
                     index: place.1,

@@ -96,6 +96,7 @@ impl View<'_> {
             count: 1,
             detail: match node.filter(|node| self.replicas.health.awaiting_chunks.contains(node)) {
                 Some(node) if obstacle == Obstacle::Lagging => text::awaits_chunks(node),
+                Some(node) if obstacle == Obstacle::Stalled => text::copy_awaits_chunks(node),
                 _ => text::obstacle(&self.config, goal, obstacle, node),
             },
         };

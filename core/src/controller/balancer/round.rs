@@ -90,6 +90,8 @@ impl View<'_> {
                 _ if marks.is_lost => State::Lost,
                 _ if !seen.is_up => State::Down,
                 _ if marks.is_draining => State::Draining,
+                // A new replica might have to wait there.
+                _ if self.replicas.health.keeping_removed.contains(&id) => State::Closed,
                 None if is_well && !self.metadata.is_cordoned(id, at_start) => State::Open,
                 _ => State::Closed,
             };

@@ -58,6 +58,15 @@ pub(super) fn awaits_chunks(node: NodeId) -> String {
     )
 }
 
+/// The same for a new replica.
+pub(super) fn copy_awaits_chunks(node: NodeId) -> String {
+    format!(
+        "the copy to node {} makes no progress. That node {KEEPS_RECORDS}: see `sordini store \
+         status`",
+        node.0
+    )
+}
+
 /// The cause and the remedy.
 pub(super) fn obstacle(
     config: &BalanceConfig,

@@ -22,14 +22,16 @@ pub struct StoreView {
     pub result: (u64, bool),
     /// Whether it waits for chunks, and so may have the last copy of offloaded records.
     pub awaits_chunks: bool,
+    /// Whether it keeps a removed replica for that reason, which a new one would wait for.
+    pub keeps_removed: bool,
 }
 
 pub(super) fn put(out: &mut BytesMut, view: &StoreView) {
     out.put_slice(&EXTENSION);
     out.put_u8(KIND);
-    let StoreView { process, state, url, token, result, awaits_chunks } = *view;
+    let StoreView { process, state, url, token, result, awaits_chunks, keeps_removed } = *view;
     // Earlier releases ignore the upper half.
-    let url = u64::from(url) | (u64::from(awaits_chunks) << 32);
+    let url = u64::from(url) | (u64::from(awaits_chunks) << 32) | (u64::from(keeps_removed) << 33);
     let numbers = [process, state as u64, url, token, result.0, result.1.into()];
     numbers.into_iter().for_each(|number| out.put_u64(number));
 }
@@ -37,6 +39,7 @@ pub(super) fn put(out: &mut BytesMut, view: &StoreView) {
 pub(super) fn read(bytes: &mut Bytes) -> Option<StoreView> {
     let [process, state, url, token, sought, is_found] = numbers(bytes)?;
     let state = *StoreState::ALL.get(usize::try_from(state).ok()?)?;
-    let (result, awaits_chunks) = ((sought, is_found != 0), url & (1 << 32) != 0);
-    Some(StoreView { process, state, url: url as u32, token, result, awaits_chunks })
+    let (awaits_chunks, keeps_removed) = (url & (1 << 32) != 0, url & (1 << 33) != 0);
+    let (url, result) = (url as u32, (sought, is_found != 0));
+    Some(StoreView { process, state, url, token, result, awaits_chunks, keeps_removed })
 }

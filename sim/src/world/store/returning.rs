@@ -9,8 +9,9 @@ use crate::store::objects;
 use crate::world::{Actor, Node, World};
 use sordini_btree::BTreeMap;
 use sordini_core::base::store_status::KEEPS_RECORDS;
-use sordini_core::metadata::FeatureLevel;
+use sordini_core::config::remote::is_tiered;
 use sordini_core::metadata::remote::Chunk;
+use sordini_core::metadata::{FeatureLevel, Resource};
 use sordini_core::partition::Partition;
 use sordini_log::{LogId, Mono};
 use sordini_raft::consensus::ReplicaId;
@@ -193,7 +194,12 @@ impl World {
     fn removed_on(&self, id: u32) -> impl Iterator<Item = (LogId, Range<u64>)> {
         let node = self.nodes[id as usize].shard.node();
         let (metadata, storage) = (node.metadata(), node.storage());
-        let logs = metadata.manifests().filter_map(|(at, _)| Some(metadata.partition_at(at)?.log));
+        let tiered = metadata.topics().filter(|topic| {
+            is_tiered(metadata.configs(&Resource::topic(&topic.name)))
+                || (0..topic.partitions.len())
+                    .any(|i| metadata.manifest((topic.id, i as i32)).is_some())
+        });
+        let logs = tiered.flat_map(|topic| &topic.partitions).map(|partition| partition.log);
         logs.filter(|log| storage.contains(*log) && !node.partitions().contains_key(log))
             .map(|log| (log, storage.start(log).0..storage.end(log).0))
             .filter(|(_, offsets)| offsets.end > 0)

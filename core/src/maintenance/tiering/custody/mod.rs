@@ -84,9 +84,12 @@ impl Custody {
         // The nodes notice an outage of the whole store up to one check apart.
         let grace_ms = local.config.remote.interval_ms.min(owner::CHECK_MS_MAX) + GRACE_MS_MAX;
         replicas.health.demotions.observe_stores(&states, grace_ms);
-        let all = self.probes.views(peers).chain([(local.me(), self.probes.own)]);
-        let waiting = all.filter(|(_, view)| view.awaits_chunks).map(|(node, _)| node);
-        replicas.health.awaiting_chunks = waiting.collect();
+        let nodes = |has: fn(&StoreView) -> bool| {
+            let all = self.probes.views(peers).chain([(local.me(), self.probes.own)]);
+            all.filter(|(_, view)| has(view)).map(|(node, _)| node).collect()
+        };
+        replicas.health.awaiting_chunks = nodes(|view| view.awaits_chunks);
+        replicas.health.keeping_removed = nodes(|view| view.keeps_removed);
     }
 
     /// The cause and remedy of that state; empty if the node is ready.
@@ -150,7 +153,8 @@ impl Custody {
         }
         let state = self.assess(&replicas.metadata, cx.local);
         if has_probes && cx.local.is_clustered() {
-            self.probes.announce(cx, state, awaits_chunks);
+            let keeps_removed = awaits_chunks && !replicas.removed.is_empty();
+            self.probes.announce(cx, state, (awaits_chunks, keeps_removed));
             self.compare_with_peers(cx, state);
         }
         let is_new = std::mem::replace(&mut self.state, state) != state;

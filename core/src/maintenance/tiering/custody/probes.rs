@@ -139,8 +139,13 @@ impl Probes {
     }
 
     /// Tells the other nodes this one's state, if it has changed or that is due.
-    pub fn announce(&mut self, cx: &mut Context<'_, '_>, state: StoreState, awaits_chunks: bool) {
-        let view = StoreView { state, awaits_chunks, ..self.own };
+    pub fn announce(
+        &mut self,
+        cx: &mut Context<'_, '_>,
+        state: StoreState,
+        (awaits_chunks, keeps_removed): (bool, bool),
+    ) {
+        let view = StoreView { state, awaits_chunks, keeps_removed, ..self.own };
         if std::mem::replace(&mut self.own, view) == view && cx.now() < self.view_due {
             return;
         }
