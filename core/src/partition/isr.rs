@@ -29,8 +29,8 @@ pub struct Progress<'a> {
     pub follower: &'a Follower,
     /// Whether its node is alive, with the directory that holds it.
     pub is_alive: bool,
-    /// Whether its node reports a stall. Each new leader restarts the lag time, so that alone
-    /// might never remove it.
+    /// Whether its node reports a stall, or the link to it is down. Each new leader restarts the
+    /// lag time, so that alone might never remove it.
     pub is_stalled: bool,
     /// Whether it was in the previous leader's ISR.
     pub was_in_sync: bool,

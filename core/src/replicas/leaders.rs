@@ -231,13 +231,13 @@ impl Leaders {
     }
 
     /// Recomputes the ISR of a log that this node leads, and reports it if it is new. A follower
-    /// may lag by `lag_ms`.
+    /// may lag by `lag_ms`, unless it is behind a link that has been down for a while.
     pub(super) fn update_isr(
         &mut self,
         partitions: &mut Partitions,
         peers: &mut Peers,
         level: FeatureLevel,
-        (now, lag_ms): (Mono, u64),
+        (now, lag_ms, lacks_link): (Mono, u64, bool),
         log: LogId,
     ) {
         let Some(partition) = partitions.get_mut(&log) else { return };
@@ -259,7 +259,8 @@ impl Leaders {
         let progress = voters.map(|follower| Progress {
             follower,
             is_alive: peers.is_replica_alive(follower.id),
-            is_stalled: peers.condition(follower.id.node) == Some(Condition::Stalled),
+            is_stalled: peers.condition(follower.id.node) == Some(Condition::Stalled)
+                || lacks_link && !peers.is_linked(follower.id.node),
             was_in_sync: inherited.map_or(is_empty, |isr| isr.contains(&follower.id.node)),
         });
         let has_changed = isr.update(now, replica, lag_ms, progress);

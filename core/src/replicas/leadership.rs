@@ -70,7 +70,8 @@ impl Replicas {
 
     /// Recomputes the ISR of a log that this node leads, and reports it if it is new.
     pub(crate) fn update_isr(&mut self, local: &Local, peers: &mut Peers, now: Mono, log: LogId) {
-        let (level, lag) = (self.metadata.feature_level(), (now, local.config.replica_lag_ms));
+        let level = self.metadata.feature_level();
+        let lag = (now, local.config.replica_lag_ms, self.health.is_partially_connected());
         self.leaders.update_isr(&mut self.partitions, peers, level, lag, log);
     }
 

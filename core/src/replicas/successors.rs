@@ -94,15 +94,18 @@ impl<'a> Successors<'a> {
     /// The followers of a log that could lead it well.
     pub(super) fn candidates(self, log: LogId) -> impl DoubleEndedIterator<Item = &'a Follower> {
         let replica = &self.partitions.at(log).replicated.replica;
-        replica.followers().iter().filter(move |follower| {
-            let (id, members) = (follower.id, &replica.hard().configuration);
-            let stays =
-                if members.incoming.is_empty() { &members.voters } else { &members.incoming };
-            stays.contains(&id)
-                && self.peers.is_present(id)
-                && self.peers.condition(id.node).is_some_and(|c| suits(c, log))
-                && self.reaches_quorum(id.node, log)
-        })
+        let followers = replica.followers().iter();
+        followers
+            .filter(move |f| self.is_eligible(log, f.id) && self.reaches_quorum(f.id.node, log))
+    }
+
+    /// Whether a replica stays a voter, and its node is fit to lead.
+    fn is_eligible(self, log: LogId, id: ReplicaId) -> bool {
+        let members = &self.partitions.at(log).replicated.replica.hard().configuration;
+        let stays = if members.incoming.is_empty() { &members.voters } else { &members.incoming };
+        stays.contains(&id)
+            && self.peers.is_present(id)
+            && self.peers.condition(id.node).is_some_and(|c| suits(c, log))
     }
 
     fn in_sync_since(self, log: LogId, id: ReplicaId) -> Option<Mono> {
@@ -157,20 +160,23 @@ impl<'a> Successors<'a> {
         if !self.health.is_stalled() && !self.lacks_links(log) {
             return None;
         }
-        let members = &self.partitions.at(log).replicated.replica.hard().configuration;
+        let replica = &self.partitions.at(log).replicated.replica;
+        let members = &replica.hard().configuration;
         let can_win = |follower: &&Follower| {
-            // A stalled node learns no metadata, and a later replica set may not need it.
-            let is_ahead = self.health.is_stalled() && follower.ack.version > members.version;
-            is_ahead
-                || members.is_quorum(|id| {
-                    let is_well = self.peers.condition(id.node).is_none_or(|c| !c.is_impaired());
-                    id.node != self.peers.me()
-                        && is_well
-                        && self.peers.is_link_up(follower.id.node, id.node)
-                })
+            members.is_quorum(|id| {
+                let is_well = self.peers.condition(id.node).is_none_or(|c| !c.is_impaired());
+                id.node != self.peers.me()
+                    && is_well
+                    && self.peers.is_link_up(follower.id.node, id.node)
+            })
         };
+        // This node may learn no metadata either, and a later replica set may not need it.
+        let ahead = replica.followers().iter().filter(|follower| {
+            follower.ack.version > members.version && self.is_eligible(log, follower.id)
+        });
         // A follower that this leader could not verify has still said where its log ends.
-        let best = self.candidates(log).filter(can_win).max_by_key(|f| (f.ack.held, f.next));
+        let able = self.candidates(log).filter(can_win).chain(ahead);
+        let best = able.max_by_key(|f| (f.ack.held, f.next));
         best.map(|follower| follower.id)
     }
 
