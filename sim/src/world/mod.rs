@@ -454,7 +454,7 @@ impl World {
 
     /// Steps until `done` says so; an error of `check` if that takes longer than `limit`.
     /// A wait for `liveness` starts over if the operator is asked to enlarge a full disk. That
-    /// and a wait for convergence also do if the operator is asked to put a lost chunk back.
+    /// and a wait for convergence or a remedy also do if a lost chunk is asked for and put back.
     pub fn run_until(
         &mut self,
         limit: Nanos,
@@ -474,7 +474,7 @@ impl World {
                     end = self.now.saturating_add(limit);
                     continue;
                 }
-                if matches!(check, "liveness" | "converged")
+                if matches!(check, "liveness" | "converged" | crate::check::REMEDIED)
                     && !self.stormy
                     && self.put_back_kept_chunks()
                 {
