@@ -40,6 +40,10 @@ pub fn handle(
     wait_as_coordinator(node, ctx, OFFSETS_TOPIC, &request.group_id)?;
     let mut answer = OffsetCommitResponse::default();
     let mut commits = Vec::new();
+    // A node that does not coordinate the member may lag, and lack its topics too.
+    let is_member = node.local.is_clustered() && request.generation_id_or_member_epoch >= 0;
+    let log = is_member.then(|| node.coordinators.offsets_log(&node.replicas, &request.group_id));
+    let misdirected = log.and_then(Result::err).map(ErrorCode::from);
     let rights = node.rights(ctx);
     let by_id = call.version >= BY_ID;
     let may_join = rights.may(Operation::Read, Kind::Group, &request.group_id);
@@ -60,7 +64,7 @@ pub fn handle(
         }
         let mut partitions = Vec::new();
         for partition in &topic.partitions {
-            let checked = match denied {
+            let checked = match denied.or(misdirected.filter(|_| known.is_none())) {
                 Some(code) => Err(code),
                 None => check(node, by_id, known, partition, request.retention_time_ms),
             };
