@@ -90,8 +90,8 @@ impl World {
         let bytes = objects.values().map(|object| object.len() as u64).sum::<u64>();
         let pass = objects.len() as u64 * round + bytes * SECOND / SCRUB_BYTES_PER_S;
         let is_corrupt = self.store.losses.keys().any(|key| objects.contains_key(key));
-        let end = self.now + LATE_MAX + PATIENCE + rounds + if is_corrupt { 2 * pass } else { 0 };
-        let since = self.now;
+        let patience = LATE_MAX + PATIENCE + rounds + if is_corrupt { 2 * pass } else { 0 };
+        let (since, mut end, mut cleaned) = (self.now, self.now + patience, self.cleaned());
         let lacks_claim = self.store.losses.is_lost(&Owner::key(self.store.owner.max(1)));
         if self.ledger.tolerates("no uploads without a claim", lacks_claim) {
             return Ok(());
@@ -104,6 +104,10 @@ impl World {
             .or_else(|| self.pending_upkeep())
             .or_else(|| self.unsettled_cuts(since))
         {
+            // Each pass of a slow cleaner causes a new recovery point.
+            if std::mem::replace(&mut cleaned, self.cleaned()) < cleaned {
+                end = self.now + patience;
+            }
             if self.now > end {
                 return Err(Failure::new(TIERS, what));
             }

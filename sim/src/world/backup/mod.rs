@@ -330,6 +330,9 @@ impl Trial<'_> {
             match self.attempt(run < runs, &|| self.back_up_once(dir))? {
                 None => {
                     *promise = now;
+                    if self.machine.was_slow() {
+                        self.machine.stop_writers();
+                    }
                     if !std::mem::replace(&mut has_backup, true) {
                         self.plant(dir);
                     }
