@@ -198,12 +198,11 @@ impl Controller {
         let settled = replicas.partition(LogId::METADATA).replicated.replica.settled();
         let votes = |node| members.voters.iter().chain(&members.incoming).any(|id| id.node == node);
         let mut nodes = metadata.nodes().keys().copied().filter(|node| *node != local.me());
+        // Its directory may have the last copy of offloaded records.
+        let keeps = |node| replicas.health.awaiting_chunks.contains(&node);
+        let is_empty = |node| metadata.replicas_on(node) == 0 && !keeps(node);
         nodes
-            .find(|node| {
-                metadata.is_leaving(*node) && !votes(*node) && metadata.replicas_on(*node) == 0
- // Its directory may have the last copy of offloaded records.
- && !replicas.health.awaiting_chunks.contains(node)
-            })
+            .find(|node| metadata.is_leaving(*node) && !votes(*node) && is_empty(*node))
             .filter(|_| settled == Some(members.version))
     }
 
