@@ -425,7 +425,7 @@ fn a_replica_that_was_removed_while_it_was_down_keeps_the_records_of_lost_chunks
     };
     await_warning(&cluster);
     // Neither a new replica on that node nor a crash ends that.
-    cluster.ok(1, "reassignment start history-0=1,2,3", "");
+    cluster.ok(1, "reassignment start history-0=1,2,3 --no-wait", "");
     until("the node knows of it", || cluster.ok(3, "reassignment list", "").contains("history"));
     cluster.kill(3);
     cluster.restart(3, &keys);
