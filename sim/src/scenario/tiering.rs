@@ -103,7 +103,10 @@ fn last_copies(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
         let when = format!("{}ms", at + 1000);
         draft.faults.push(loss.and(keys!(kind = "store_loses", then = "remedied", when = when)));
         // Its replica may be removed meanwhile, and a new one assigned.
-        if at % 3 > 0 && shape.allows("moves") && !draft.has(&["moves", "operator", "node_lost"]) {
+        if !at.is_multiple_of(3)
+            && shape.allows("moves")
+            && !draft.has(&["moves", "operator", "node_lost"])
+        {
             let replicas_min = if shape.allows("disk_lost") { 3 } else { 2 };
             draft.load("moves", keys!(rate = "3/s", backoff = "20ms", replicas_min = replicas_min));
         }
