@@ -153,7 +153,7 @@ pub fn decommission(args: &DecommissionArgs) -> Result<()> {
     let leaving = leaving.with_context(|| {
         format!("node {id} does not belong to the cluster; `sordini cluster` lists the nodes")
     })?;
-    let is_running = std::mem::replace(&mut leaving.role, Role::Leaving) != Role::Down;
+    leaving.role = Role::Leaving;
     let mark = |cluster: &mut Cluster, operation, validate_only| {
         let change = (DECOMMISSION, operation, "true");
         cluster.with_retries(timeout, |c| alter_broker(c, Some(id), change, validate_only))
@@ -209,9 +209,7 @@ pub fn decommission(args: &DecommissionArgs) -> Result<()> {
     });
     let moves = planned.ok().flatten().unwrap_or(moves);
     plan::show(&survey, &moves, &args.moves)?;
-    if is_running {
-        last_copy::warn_of_wait(&mut cluster, id);
-    }
+    let had_losses = last_copy::warn_of_leaving(&mut cluster, id);
     if args.moves.dry_run {
         return Ok(());
     }
@@ -221,8 +219,15 @@ pub fn decommission(args: &DecommissionArgs) -> Result<()> {
     }
     watch::until_removed(&mut cluster, timeout, node, &moves)?;
     end_throttle(&mut cluster, timeout, &args.moves)?;
-    let text = format!("node {id} has left the cluster; its data directory can be deleted\n");
-    remark(args.moves.json, &text)
+    // A new controller has to find the losses again, so their absence now proves nothing.
+    let advice = match had_losses || last_copy::has_lost_chunks(&mut cluster) {
+        true => {
+            "keep its data directory, for `sordini restore --local-only`, until the lost chunks \
+             are back or given up"
+        }
+        false => "its data directory can be deleted",
+    };
+    remark(args.moves.json, &format!("node {id} has left the cluster; {advice}\n"))
 }
 
 /// Gives every partition of a topic so many replicas. One without a leader cannot be copied.

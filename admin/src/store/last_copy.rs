@@ -32,14 +32,32 @@ pub fn guard(cluster: &mut Cluster, survivors: &[Replica<'_>], may_ask: bool) ->
     Ok(())
 }
 
-/// Explains why the decommissioning of a node that keeps records will not end.
-pub fn warn_of_wait(cluster: &mut Cluster, node: i32) {
-    if keeping(&statuses(cluster)).any(|one| one == node) {
+/// Warns if a node that is to leave may have the records of lost chunks, and returns whether.
+pub fn warn_of_leaving(cluster: &mut Cluster, node: i32) -> bool {
+    let statuses = statuses(cluster);
+    let keeps = keeping(&statuses).any(|one| one == node);
+    let is_silent = statuses.iter().all(|status| status.node != node);
+    if keeps {
         warn(&format!(
-            "node {node} {KEEPS_RECORDS}, and stays in the cluster until their chunks are back or \
-             given up: see `sordini store status`"
+            "node {node} {KEEPS_RECORDS}, and stays in the cluster while it runs, until their \
+             chunks are back or given up: see `sordini store status`"
+        ));
+    } else if is_silent && lacks_chunks(&statuses) {
+        warn(&format!(
+            "node {node} does not respond, and {KEEPS_RECORDS}: see `sordini store status`"
         ));
     }
+    keeps || lacks_chunks(&statuses)
+}
+
+/// Whether a node reports a lost chunk.
+pub fn has_lost_chunks(cluster: &mut Cluster) -> bool {
+    lacks_chunks(&statuses(cluster))
+}
+
+fn lacks_chunks(statuses: &[StoreStatus]) -> bool {
+    let mut findings = statuses.iter().flat_map(|status| &status.findings);
+    findings.any(|finding| finding.kind == FindingKind::LostChunk)
 }
 
 /// The command may need less access than the survey.

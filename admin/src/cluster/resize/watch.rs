@@ -130,8 +130,8 @@ fn watch<'a>(
             progress.aside(|| {
                 eprintln!(
                     "no progress for a minute: the partitions have grown since the plan, or a \
-                     node that they need is down, full or cordoned (see `sordini cluster check` \
-                     and the controller's log)"
+                     node that they need is down, full, cordoned or waiting for lost chunks (see \
+                     `sordini cluster check` and the controller's log)"
                 );
             });
             advanced_at = Instant::now();
