@@ -94,7 +94,7 @@ impl Controller {
             });
         }
         self.report_blocked_nodes(&nodes, ctx);
-        if let Some(node) = self.drained_node(replicas, local).filter(|_| drains) {
+        if let Some(node) = self.drained_node(replicas, local, peers).filter(|_| drains) {
             let entry = PeerEntry::Decommissioned(self.proposed.directory_of(node).0);
             self.propose(replicas, local, peers, drafting, ctx, |admin| {
                 admin.unregister(node, entry)
@@ -191,7 +191,7 @@ impl Controller {
     }
 
     /// A decommissioned node that nothing depends on any more.
-    fn drained_node(&self, replicas: &Replicas, local: &Local) -> Option<NodeId> {
+    fn drained_node(&self, replicas: &Replicas, local: &Local, peers: &Peers) -> Option<NodeId> {
         // The remaining voters must have their replica set on disk, or they would need the node
         // again after a crash. A controller that is leaving hands over first.
         let (metadata, members) = (&self.proposed, self.proposed.members());
@@ -199,7 +199,12 @@ impl Controller {
         let votes = |node| members.voters.iter().chain(&members.incoming).any(|id| id.node == node);
         let mut nodes = metadata.nodes().keys().copied().filter(|node| *node != local.me());
         // Its directory may have the last copy of offloaded records.
-        let keeps = |node| replicas.health.awaiting_chunks.contains(&node);
+        let health = &replicas.health;
+        let keeps = |node| {
+            health.awaiting_chunks.contains(&node)
+                || health.keeping_removed.contains(&node)
+                || health.without_view.contains(&node) && is_healthy(replicas, local, peers, node)
+        };
         let is_empty = |node| metadata.replicas_on(node) == 0 && !keeps(node);
         nodes
             .find(|node| metadata.is_leaving(*node) && !votes(*node) && is_empty(*node))

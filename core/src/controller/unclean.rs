@@ -27,6 +27,8 @@ const KEY: &str = "unclean.leader.election.enable";
 const REQUEST_MS: u64 = 10_000;
 /// How long the controller acts on one such message, ms.
 const VOUCHED_MS: u64 = 1000;
+/// How long an empty start waits for a node that keeps no removed replica, ms.
+const BETTER_NODE_MS: u64 = 3000;
 
 /// The unclean elections in progress.
 #[derive(Clone, Debug, Default)]
@@ -60,6 +62,8 @@ struct Survey {
     /// Until when silent replicas count as stopped.
     vouched_until: Mono,
     positions: BTreeMap<NodeId, Option<LogPosition>>,
+    /// When it first found only nodes that may keep a removed replica.
+    lacks_node_since: Option<Mono>,
 }
 
 impl UncleanElections {
@@ -103,6 +107,17 @@ fn is_key_set(metadata: &Metadata, local: &Local) -> bool {
     let mut values = topics.filter_map(|topic| metadata.configs(topic).get(KEY));
     TopicConfig::elects_uncleanly(metadata, &local.config, "")
         || values.any(|value| value.trim().eq_ignore_ascii_case("true"))
+}
+
+/// An empty voter replaces a removed replica, which may be a lost chunk's last copy, and a learner
+/// waits for it. So this marks the nodes that may keep one as down, if `needed` others are open.
+/// Returns whether they are.
+fn avoid_keeping_nodes(nodes: &mut [Node], needed: usize, may_keep: &[NodeId]) -> bool {
+    let others = nodes.iter().filter(|node| !may_keep.contains(&node.id));
+    let has_enough = others.filter(|node| node.role == Role::Open).count() >= needed;
+    let avoided = nodes.iter_mut().filter(|node| has_enough && may_keep.contains(&node.id));
+    avoided.for_each(|node| node.role = Role::Down);
+    has_enough
 }
 
 fn version_of(metadata: &Metadata, place: PartitionId) -> Option<u64> {
@@ -251,7 +266,7 @@ impl Controller {
         ctx: &mut TurnContext<'_>,
         place: PartitionId,
     ) {
-        let Survey { version, vouched_until, ref positions } = self.unclean.surveys[&place];
+        let Survey { version, vouched_until, ref positions, .. } = self.unclean.surveys[&place];
         let is_vouched = ctx.now.mono < vouched_until;
         let is_up = |node| node == local.me() || peers.is_reachable(node);
         let counts = |node| is_up(node) || !is_vouched;
@@ -293,10 +308,19 @@ impl Controller {
     ) {
         let (mut nodes, survivor) =
             (self.planner_nodes(replicas, local, peers), best.map(|(_, id)| id));
-        // An empty replica would replace a removed one, which may be a lost chunk's last copy.
-        let keeps = |node: &Node| replicas.health.keeping_removed.contains(&node.id);
-        if survivor.is_none() && nodes.iter().any(|node| node.role == Role::Open && !keeps(node)) {
-            nodes.iter_mut().filter(|node| keeps(node)).for_each(|node| node.role = Role::Down);
+        if self.proposed.manifest(place).is_some() {
+            let factor = self.proposed.partition_at(place).map(|known| known.destination().len());
+            let needed = survivor.and(factor).unwrap_or(1);
+            let health = &replicas.health;
+            let may_keep = [&health.keeping_removed[..], &health.without_view].concat();
+            // After an outage, a better node may be about to return.
+            if !avoid_keeping_nodes(&mut nodes, needed, &may_keep) && survivor.is_none() {
+                let survey = self.unclean.surveys.get_mut(&place).expect("it is complete");
+                let since = *survey.lacks_node_since.get_or_insert(ctx.now.mono);
+                if ctx.now.mono < since.after_ms(BETTER_NODE_MS) {
+                    return;
+                }
+            }
         }
         let log = self.proposed.partition_at(place).map(|partition| partition.log);
         let reported = log.and_then(|log| replicas.leaders.epoch(log));
@@ -326,5 +350,27 @@ impl Controller {
         };
         let name = name_of(&self.proposed, place);
         ctx.facts.push(Fact::Warning(format!("{name}: unclean election: it {outcome}")));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether other nodes suffice, and which of the nodes 1 to 3 stay open.
+    fn remaining(needed: usize, may_keep: &[i32]) -> (bool, Vec<i32>) {
+        let may_keep = Vec::from_iter(may_keep.iter().copied().map(NodeId));
+        let mut nodes = [1, 2, 3].map(|id| Node { id: NodeId(id), rack: None, role: Role::Open });
+        let has_enough = avoid_keeping_nodes(&mut nodes, needed, &may_keep);
+        let open = nodes.iter().filter(|node| node.role == Role::Open);
+        (has_enough, open.map(|node| node.id.0).collect())
+    }
+
+    #[test]
+    fn a_node_that_may_keep_a_removed_replica_is_the_last_choice() {
+        assert_eq!(remaining(1, &[1, 2]), (true, vec![3]));
+        assert_eq!(remaining(2, &[1]), (true, vec![2, 3]));
+        assert_eq!(remaining(3, &[1]), (false, vec![1, 2, 3]));
+        assert_eq!(remaining(1, &[1, 2, 3]), (false, vec![1, 2, 3]));
     }
 }

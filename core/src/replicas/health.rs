@@ -81,8 +81,10 @@ pub(crate) struct Health {
     pub demotions: Demotions,
     /// The nodes that may have the last copy of offloaded records, this one included.
     pub awaiting_chunks: Vec<NodeId>,
-    /// Those of them that keep a removed replica.
+    /// The nodes that keep a removed replica.
     pub keeping_removed: Vec<NodeId>,
+    /// The peers that are unreachable, or have yet to say whether they do.
+    pub without_view: Vec<NodeId>,
     /// Whether the disk or the workers hang. A full disk or a shutdown hides that in `condition`.
     is_stalled: bool,
     /// How long the last sync took, in ticks.

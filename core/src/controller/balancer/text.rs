@@ -67,6 +67,15 @@ pub(super) fn copy_awaits_chunks(node: NodeId) -> String {
     )
 }
 
+/// The same for a repair that finds no node.
+pub(super) fn closed_for_chunks(node: NodeId) -> String {
+    format!(
+        "no node can take the replicas. Node {} takes none while it {KEEPS_RECORDS}: see `sordini \
+         store status`, or start, uncordon or add a node",
+        node.0
+    )
+}
+
 /// The cause and the remedy.
 pub(super) fn obstacle(
     config: &BalanceConfig,

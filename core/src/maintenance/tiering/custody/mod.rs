@@ -90,6 +90,8 @@ impl Custody {
         };
         replicas.health.awaiting_chunks = nodes(|view| view.awaits_chunks);
         replicas.health.keeping_removed = nodes(|view| view.keeps_removed);
+        let has_view = |node: &NodeId| states.iter().any(|(one, _)| one == node);
+        replicas.health.without_view = peers.nodes().filter(|node| !has_view(node)).collect();
     }
 
     /// The cause and remedy of that state; empty if the node is ready.
@@ -153,8 +155,8 @@ impl Custody {
         }
         let state = self.assess(&replicas.metadata, cx.local);
         if has_probes && cx.local.is_clustered() {
-            let keeps_removed = awaits_chunks && !replicas.removed.is_empty();
-            self.probes.announce(cx, state, (awaits_chunks, keeps_removed));
+            // Without current metadata it reads no chunks, but keeps its removed replicas.
+            self.probes.announce(cx, state, (awaits_chunks, !replicas.removed.is_empty()));
             self.compare_with_peers(cx, state);
         }
         let is_new = std::mem::replace(&mut self.state, state) != state;
