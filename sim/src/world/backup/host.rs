@@ -39,8 +39,6 @@ pub const LIVE: &str = "/live";
 const PATIENCE: Nanos = 120 * SECOND;
 /// Besides, it may use the network so often: twenty passes that fetch one batch at a time.
 const TRIPS_MAX: u64 = 30_000;
-/// And so often for each offset that exists when it begins: a Fetch may return only one.
-const TRIPS_PER_OFFSET: u64 = 3;
 /// The network trips that a segment of `backup --data` takes.
 const TRIPS_PER_FILE: u64 = 10;
 /// After so long, the operator stops the writers if a backup has lost its hold on compaction.
@@ -170,12 +168,11 @@ impl<'a> Machine<'a> {
     pub fn start_clock(&self) {
         self.stall.end();
         let world = self.world.borrow();
-        let trips = TRIPS_MAX + TRIPS_PER_OFFSET * local_offsets(&world);
-        self.deadline.set(world.now + PATIENCE + trips * world.scenario.pace.net);
+        self.deadline.set(world.now + PATIENCE + TRIPS_MAX * world.scenario.pace.net);
         self.begun.set((world.now, world.replicas.newest_epoch(LogId::METADATA)));
     }
 
-    /// Whether the last tool ran so long under load that each further run would take longer still.
+    /// Whether the last tool ran so long that writers have made too much for another run.
     pub fn was_slow(&self) -> bool {
         self.world.borrow().now > self.begun.get().0 + LOADED_MAX
     }
@@ -278,15 +275,6 @@ impl<'a> Machine<'a> {
         let responses: Vec<_> = all.iter().map(|(to, one)| self.call(*to, one, version)).collect();
         responses.into_iter().collect()
     }
-}
-
-/// The number of offsets on the running node that has the most.
-fn local_offsets(world: &World) -> u64 {
-    let counts = world.nodes.iter().filter(|node| node.up).map(|node| {
-        let (logs, storage) = (node.shard.node().partitions().keys(), node.shard.node().storage());
-        logs.map(|log| storage.end(*log).0.saturating_sub(storage.start(*log).0)).sum()
-    });
-    counts.max().unwrap_or(0)
 }
 
 /// Counts a request.

@@ -330,9 +330,6 @@ impl Trial<'_> {
             match self.attempt(run < runs, &|| self.back_up_once(dir))? {
                 None => {
                     *promise = now;
-                    if self.machine.was_slow() {
-                        self.machine.stop_writers();
-                    }
                     if !std::mem::replace(&mut has_backup, true) {
                         self.plant(dir);
                     }
@@ -340,6 +337,9 @@ impl Trial<'_> {
                         let snapshot = PathBuf::from(format!("/snapshot-{run}"));
                         self.machine.files.link_all(dir, &snapshot);
                         self.keep(snapshot);
+                    }
+                    if self.machine.was_slow() {
+                        break;
                     }
                 }
                 Some((_, true)) => {}
