@@ -424,6 +424,16 @@ fn a_replica_that_was_removed_while_it_was_down_keeps_the_records_of_lost_chunks
         })
     };
     await_warning(&cluster);
+    let await_preview = |cluster: &SecuredCluster, warning: &str| {
+        until(warning, || {
+            text(&cluster.run(1, "cluster decommission 3 --dry-run", "").stderr).contains(warning)
+        })
+    };
+    await_preview(&cluster, "stays in the cluster while it runs");
+    cluster.stop(3);
+    await_preview(&cluster, "node 3 does not respond, and may have the last copy");
+    cluster.restart(3, &keys);
+    await_warning(&cluster);
     // Neither a new replica on that node nor a crash ends that.
     cluster.ok(1, "reassignment start history-0=1,2,3 --no-wait", "");
     until("the node knows of it", || cluster.ok(3, "reassignment list", "").contains("history"));
