@@ -220,12 +220,14 @@ pub fn decommission(args: &DecommissionArgs) -> Result<()> {
     watch::until_removed(&mut cluster, timeout, node, &moves)?;
     end_throttle(&mut cluster, timeout, &args.moves)?;
     // A new controller has to find the losses again, so their absence now proves nothing.
-    let advice = match had_losses || last_copy::has_lost_chunks(&mut cluster) {
-        true => {
+    let has_losses = if had_losses { Some(true) } else { last_copy::has_lost_chunks(&mut cluster) };
+    let advice = match has_losses {
+        Some(true) => {
             "keep its data directory, for `sordini restore --local-only`, until the lost chunks \
              are back or given up"
         }
-        false => "its data directory can be deleted",
+        Some(false) => "its data directory can be deleted",
+        None => "its data directory can be deleted unless `sordini store status` shows lost chunks",
     };
     remark(args.moves.json, &format!("node {id} has left the cluster; {advice}\n"))
 }

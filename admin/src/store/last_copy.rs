@@ -50,9 +50,14 @@ pub fn warn_of_leaving(cluster: &mut Cluster, node: i32) -> bool {
     keeps || lacks_chunks(&statuses)
 }
 
-/// Whether a node reports a lost chunk.
-pub fn has_lost_chunks(cluster: &mut Cluster) -> bool {
-    lacks_chunks(&statuses(cluster))
+/// Whether a node reports a lost chunk. `None` if the controller, which knows, could not be asked.
+pub fn has_lost_chunks(cluster: &mut Cluster) -> Option<bool> {
+    let survey = survey::take(cluster).ok()?;
+    let is_lacking = lacks_chunks(&survey.statuses);
+    // An older release reports nothing, and is no failure.
+    let is_known =
+        survey.controller().is_some() || survey.statuses.is_empty() && survey.failures.is_empty();
+    (is_lacking || is_known).then_some(is_lacking)
 }
 
 fn lacks_chunks(statuses: &[StoreStatus]) -> bool {
