@@ -7,6 +7,7 @@ use crate::cli::BrokerArg;
 use crate::cluster::status::survey::{self, Configs, Survey};
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
+use sordini_admin::store::last_copy::has_lost_chunks;
 use sordini_core::metadata::is_internal;
 use std::process::{Command, Stdio};
 
@@ -176,6 +177,15 @@ pub fn settle(release: &Release, broker: &BrokerArg) -> Result<()> {
     let members = Members::read(broker)?;
     for claim in release.claims()? {
         if claim.leaving() == Some(members.0.cluster_id.as_str()) && !members.has(claim.node) {
+            // It stays marked, so the next upgrade tries again.
+            if has_lost_chunks(&mut broker.connect()?) != Some(false) {
+                eprintln!(
+                    "keeping {}, which may have the last copy of offloaded records: delete it once \
+                     `sordini store status` shows no lost chunks",
+                    claim.object.name()
+                );
+                continue;
+            }
             eprintln!("deleting {}, whose node has left the cluster", claim.object.name());
             release.delete_claim(&claim)?;
         }
