@@ -177,7 +177,13 @@ impl Kafka {
         let is_write = matches!(ApiKey(request.key), ApiKey::CREATE_ACLS | ApiKey::DELETE_ACLS);
         match self.stale.as_mut().filter(|stale| stale.broker == broker && now < stale.until) {
             Some(_) if is_write => (None, 0),
-            Some(stale) => stale.state.respond(now, broker, request, true),
+            Some(stale) => {
+                // The worst moment to rejoin: the mirror's check then finds the broker listed.
+                if stale.until < Nanos::MAX && ApiKey(request.key) == ApiKey::OFFSET_FETCH {
+                    stale.until = now;
+                }
+                stale.state.respond(now, broker, request, true)
+            }
             None => self.respond(now, broker, request, true),
         }
     }

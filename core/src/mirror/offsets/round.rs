@@ -44,7 +44,7 @@ type Placed = BTreeMap<String, Vec<Str>>;
 enum Step {
     #[default]
     Idle,
-    /// For the groups of these local coordinators.
+    /// For the groups of these local coordinators, or for those that wait.
     Locating(Vec<i32>),
     Listing(Vec<i32>, View),
     /// With the groups and the share groups whose coordinators are known.
@@ -120,6 +120,9 @@ pub(super) struct Round {
     locator: Locator,
     /// The addresses of the source's coordinators that were asked.
     asked: BTreeSet<String>,
+    /// Those of the source's brokers before that, and whether others had confirmed them.
+    listed: BTreeSet<String>,
+    was_confirmed: bool,
     found: Vec<Found>,
     /// When all of that had been read.
     read_at: Mono,
@@ -168,9 +171,20 @@ impl Round {
         source: &Source,
         groups: BTreeMap<Str, BTreeSet<TopicId>>,
     ) {
-        self.begin(port.now(), true, Step::Finding(Placed::new(), Placed::new()));
-        self.find(port, source, &Vec::from_iter(groups.keys().cloned()));
+        self.begin(port.now(), true, Step::Locating(Vec::new()));
         self.waiting = groups;
+        self.locator.ask(port, source, self.lane(), Some(Vec::new()));
+    }
+
+    fn on_located(&mut self, port: &mut Port, source: &Source, view: View, own: Vec<i32>) -> Step {
+        self.outcome.is_complete &= view.is_confirmed;
+        self.listed = view.brokers.values().cloned().collect();
+        self.was_confirmed = view.is_confirmed;
+        if !self.is_urgent {
+            return self.list(port, source, view, own);
+        }
+        self.find(port, source, &Vec::from_iter(self.waiting.keys().cloned()));
+        Step::Finding(Placed::new(), Placed::new())
     }
 
     fn find(&mut self, port: &mut Port, source: &Source, groups: &[Str]) {
@@ -217,7 +231,7 @@ impl Round {
                 Step::Locating(coordinators) => {
                     let view = self.locator.poll(port, source)?;
                     let coordinators = std::mem::take(coordinators);
-                    view.map(|view| self.list(port, source, view, coordinators))
+                    view.map(|view| self.on_located(port, source, view, coordinators))
                 }
                 Step::Listing(coordinators, view) => {
                     let replies = self.line.poll(port)?.into_iter().map(|reply| reply.result);
@@ -292,7 +306,6 @@ impl Round {
     }
 
     fn list(&mut self, port: &mut Port, source: &Source, view: View, own: Vec<i32>) -> Step {
-        self.outcome.is_complete &= view.is_confirmed;
         let request = ListGroupsRequest { unknown_tags: ().to_tags(), ..Default::default() };
         for address in view.brokers.values() {
             self.line.send(port, source, Lane::Offsets, address, &request);
@@ -520,15 +533,18 @@ impl Round {
         if matches!(self.listing, Listing::LedBy(_)) && Listing::by_leaders(view) != self.listing {
             self.outcome.is_complete = false;
         }
-        // A broker that is cut off from its cluster still serves the groups that it had.
-        let is_deposed = self.asked.iter().any(|address| !view.lists(address));
-        if is_deposed || !view.is_confirmed {
+        // A broker that is cut off from its cluster still serves the groups that it had. It may
+        // have lost its controller after the first view, or have it back before this one.
+        let is_deposed =
+            self.asked.iter().any(|one| !view.lists(one) || !self.listed.contains(one));
+        let is_confirmed = view.is_confirmed && self.was_confirmed;
+        if is_deposed || !is_confirmed {
             self.outcome.is_complete = false;
             self.outcome.whole.clear();
             self.found.retain(|_| !is_deposed);
         }
         for found in &mut self.found {
-            found.is_whole &= view.is_confirmed;
+            found.is_whole &= is_confirmed;
             found.positions.retain(|Position { topic, offset, .. }| {
                 let known = metadata.topic_by_id(*topic).zip(metadata.mirrors().topics.get(topic));
                 let seen = known.map(|(topic, entry)| view.topic(&topic.name, entry.source_id));
@@ -710,6 +726,20 @@ mod tests {
             let found = round.found.remove(0);
             round.clamp(&metadata, &source(), found);
             assert_eq!((round.outcome.lagging.len(), round.outcome.is_complete), (lagging, true));
+        }
+    }
+
+    #[test]
+    fn a_coordinator_must_be_listed_before_and_after_its_response() {
+        let (metadata, group) = (metadata(&[("t", Phase::Mirroring)]), [Str::of("g")]);
+        let topic = metadata.topic("t").expect("a topic");
+        for (before, after, kept) in [("a", "a", 1), ("b", "a", 0), ("a", "b", 0)] {
+            let mut round = Round::storing((Mono(0), true), topic, &group, 9);
+            (round.asked, round.listed) = (["a".into()].into(), [before.into()].into());
+            let mut view = View::default();
+            view.brokers.insert(0, after.into());
+            round.on_checked(&port_at(0), &metadata, &view);
+            assert_eq!(round.found.len(), kept, "{before}, then {after}");
         }
     }
 
