@@ -97,7 +97,7 @@ pub(super) fn obstacle(
         ),
         (_, Obstacle::NoQuorum) => format!(
             "the move waits for a majority of the replicas, and node {id} stores nothing. Check \
-             its disk, or start the replicas that are down"
+             its disk and free space, or start the replicas that are down"
         ),
         (_, Obstacle::Corrupt) => {
             "the copy cannot pass corrupt records. Start a node with an intact replica, or give \

@@ -134,6 +134,9 @@ impl World {
                 {
                     (began, stable_since) = (self.now, self.now);
                 }
+                Some(Err((_, what))) if self.free_named_disks(&what) => {
+                    (began, stable_since) = (self.now, self.now);
+                }
                 Some(Err((check, what))) if is_late => {
                     let (from, to) = (began / MS, self.now / MS);
                     let what = format!("from {from} to {to} ms, with remedies {applied:?}: {what}");
@@ -149,6 +152,14 @@ impl World {
         }
         self.looks.entry(CHECK).or_default().excuses(true);
         Ok(None)
+    }
+
+    /// The operator is told to check a node's free space, and finds none. Returns whether.
+    fn free_named_disks(&mut self, explanation: &str) -> bool {
+        let mut full = self.exhausted_disks();
+        full.retain(|id| explanation.contains(&format!("node {id} stores nothing")));
+        full.iter().for_each(|id| self.nodes[*id as usize].platter.capacity += 1 << 50);
+        !full.is_empty()
     }
 
     /// Whether the cluster is set to repair itself, and a quorum of its voters can work.
