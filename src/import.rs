@@ -12,7 +12,8 @@ use std::path::{Path, PathBuf};
 /// `sordini import`
 #[derive(Args, Debug)]
 pub struct ImportArgs {
-    /// The log directories (log.dirs) of a stopped node, or of all nodes of a stopped cluster
+    /// The log directories (log.dirs) of a stopped node, or of all nodes of a stopped cluster; or
+    /// the -kept directories in which a Sordini node has set records aside
     #[arg(required = true, value_name = "DIR")]
     dirs: Vec<PathBuf>,
     /// Target data directory: a new one, or that of a stopped broker

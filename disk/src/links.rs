@@ -5,12 +5,13 @@
 //! segment; appending and unlinking need no copy.
 
 use crate::error::{failed, lost};
-use crate::files::{Files, Open};
+use crate::files::{Files, Missing, Open};
 use crate::{os, transfer};
-use rustix::fs::{AtFlags, Mode, OFlags, renameat, unlinkat};
+use rustix::fs::{AtFlags, Mode, OFlags, linkat, renameat, unlinkat};
 use rustix::io::Errno;
-use sordini_log::disk::{Data, DiskError, FileName, is_shared};
+use sordini_log::disk::{Data, DiskError, DiskErrorKind, FileName, is_shared};
 use std::fs::File;
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
 
 /// The name of an unfinished copy. If a crash leaves one, it goes with the next copy or with its
@@ -46,17 +47,48 @@ pub(crate) fn detach(
     let fail_sync = |errno| files.remember_lost(name, lost("sync", &path, errno));
     open.sync().map_err(fail_sync)?;
     let dir = files.open_dir(&name.dir()).map_err(fail)?;
-    let (_, base) = path.rsplit_once('/').expect("every file lies in a directory");
-    let discard = || _ = unlinkat(&dir, COPY, AtFlags::empty());
-    discard();
-    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
-    let target = files.open_at(&dir, COPY, flags, Mode::from_raw_mode(0o640)).map_err(fail)?;
-    copy(open, &File::from(target), len)
-        .and_then(|()| renameat(&dir, COPY, &dir, base))
-        .inspect_err(|_| discard())
-        .map_err(fail)?;
+    copy_to(files, (open, len), &dir, &path).map_err(fail)?;
     files.forget(name);
     os::sync_all(&File::from(dir)).map_err(fail_sync)
+}
+
+/// Syncs a file, and gives it a second name.
+pub(crate) fn link(files: &Files, from: &FileName, to: &FileName) -> Result<(), DiskError> {
+    let open = match files.open(from, Missing::Error) {
+        Err(e) if e.kind == DiskErrorKind::NotFound => return Ok(()),
+        open => open?,
+    };
+    let (source, target) = (from.path(), to.path());
+    open.sync().map_err(|errno| files.remember_lost(from, lost("sync", &source, errno)))?;
+    let copy = || {
+        let len = open.file.metadata().map_err(os::errno)?.len();
+        copy_to(files, (&open, len), &files.open_dir(&to.dir())?, &target)
+    };
+    // A symbolic link leads to a file that somebody has moved elsewhere.
+    match linkat(files.root(), &source, files.root(), &target, AtFlags::SYMLINK_FOLLOW) {
+        Ok(()) | Err(Errno::EXIST) => Ok(()),
+        // Not every file system has links, and a partition may be on one of its own.
+        Err(Errno::PERM | Errno::OPNOTSUPP | Errno::NOSYS | Errno::XDEV | Errno::MLINK) => copy(),
+        Err(errno) => Err(errno),
+    }
+    .map_err(|errno| failed(&format!("link {target} to"), &source, errno))
+}
+
+/// Gives `path` in `dir` to a synced copy of the first `len` bytes of a file.
+fn copy_to(
+    files: &Files,
+    (open, len): (&Open, u64),
+    dir: &OwnedFd,
+    path: &str,
+) -> Result<(), Errno> {
+    let (_, base) = path.rsplit_once('/').expect("every file lies in a directory");
+    let discard = || _ = unlinkat(dir, COPY, AtFlags::empty());
+    discard();
+    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
+    let target = files.open_at(dir, COPY, flags, Mode::from_raw_mode(0o640))?;
+    copy(open, &File::from(target), len)
+        .and_then(|()| renameat(dir, COPY, dir, base))
+        .inspect_err(|_| discard())
 }
 
 fn copy(from: &Open, to: &File, len: u64) -> Result<(), Errno> {

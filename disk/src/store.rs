@@ -95,6 +95,7 @@ pub(crate) fn run(files: &Files, removals: &Removals, op: DiskOp) -> Ran {
         OpKind::Truncate { file, len } => truncate(files, &file, len),
         OpKind::Rename { from, to } => rename(files, &from, &to),
         OpKind::Recycle { from, to } => recycle(files, removals, &from, &to),
+        OpKind::Link { from, to } => links::link(files, &from, &to),
         OpKind::RenameDir { from, to } => rename_dir(files, &from, &to),
         OpKind::Unlink { file } => unlink(files, removals, &file),
         OpKind::MakeDir { dir } => make_dir(files, &dir),

@@ -124,6 +124,7 @@ impl LogNames {
             Done::Removal { log, .. } => format!("removal of {}", self.of(*log)),
             Done::Sweep(_) => "scan for orphaned files".into(),
             Done::Reindex { log } => format!("index rebuild of {}", self.of(*log)),
+            Done::Aside { log, .. } => format!("kept directory of {}", self.of(*log)),
             Done::Ticket(_) => "log access".into(),
             Done::Nothing => "background operation".into(),
         }
@@ -203,6 +204,7 @@ pub fn operation(op: &DiskOp) -> String {
         OpKind::Recycle { from, to } => format!("recycle {} {}", from.path(), to.path()),
         OpKind::RenameDir { from, to } => format!("rename directory {} {}", from.path(), to.path()),
         OpKind::Unlink { file } => format!("unlink {}", file.path()),
+        OpKind::Link { from, to } => format!("link {} {}", from.path(), to.path()),
         OpKind::MakeDir { dir } => format!("make directory {}", dir.path()),
         OpKind::RemoveDir { dir } => format!("remove directory {}", dir.path()),
         OpKind::SyncDir { dir } => format!("sync directory \"{}\"", dir.path()),

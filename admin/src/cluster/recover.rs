@@ -4,7 +4,6 @@ use crate::cluster::visibility::Visibility;
 use crate::confirm::Deferred;
 use crate::connect::BrokerArg;
 use crate::output::{Progress, count, json_text, print, remark, size, story, table, visible, warn};
-use crate::store::last_copy;
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use serde_json::{Value, json};
@@ -118,11 +117,6 @@ fn recover(
 ) -> Result<()> {
     let say = |text: &str| remark(args.json, text);
     say(&plan(offline, copies))?;
-    // A survivor that ends before the tiered records gives up its log.
-    let survivors = copies.iter().flat_map(|((topic, index), copies)| {
-        copies.iter().map(move |(node, _)| (&**topic, *index, *node))
-    });
-    last_copy::guard(cluster, &Vec::from_iter(survivors), args.mode.may_ask())?;
     let down: BTreeSet<i32> = offline.values().flat_map(|p| p.offline_replicas.clone()).collect();
     let confirmation = match down.is_empty() {
         true => "--execute".to_owned(),

@@ -4,9 +4,7 @@ use super::survey::StoreSurvey;
 use crate::output::count;
 use crate::remedy::{Action, Remedy};
 use serde::Serialize;
-use sordini_core::base::store_status::{
-    Finding, FindingKind, KEEPS_RECORDS, StoreState, StoreStatus,
-};
+use sordini_core::base::store_status::{Finding, FindingKind, StoreState, StoreStatus};
 use sordini_core::metadata::is_internal;
 use sordini_core::metadata::remote::CUT_PREFIX;
 use std::collections::BTreeMap;
@@ -114,7 +112,8 @@ fn nodes(survey: &StoreSurvey, issues: &mut Issues) {
         let issue = Issue::of_node("store_unusable", status.node, &what);
         issues.add(is_problem, Issue { remedy, ..issue });
     }
-    let is_keeping = |one: &&StoreStatus| one.state == Ready && one.detail.contains(KEEPS_RECORDS);
+    let is_keeping =
+        |one: &&StoreStatus| one.state == Ready && super::last_copy::keeps_records(one);
     for status in survey.statuses.iter().filter(is_keeping) {
         let what = status.detail.trim_start_matches("it ");
         issues.add(false, Issue::of_node("last_copy", status.node, what));
@@ -220,6 +219,7 @@ fn corruption(survey: &StoreSurvey, issues: &mut Issues) {
 mod tests {
     use super::*;
     use StoreState::*;
+    use sordini_core::base::store_status::KEEPS_RECORDS;
 
     fn cluster(states: [StoreState; 3]) -> StoreSurvey {
         let status = |(node, state)| {

@@ -1,36 +1,9 @@
-//! Warns before a command deletes a replica that may be the last copy of offloaded records.
+//! Warns before a node leaves that may have the last copy of offloaded records.
 
 use super::survey;
-use crate::confirm::despite;
 use crate::output::warn;
-use anyhow::Result;
 use sordini_client::Cluster;
-use sordini_core::base::store_status::{FindingKind, KEEPS_RECORDS, StoreStatus};
-use std::collections::BTreeSet;
-
-/// A topic, a partition, and a running node with a replica of it.
-pub type Replica<'a> = (&'a str, i32, i32);
-
-/// Before an unclean election: warns of the nodes that keep records, and of the survivors whose
-/// partition has a lost chunk.
-pub fn guard(cluster: &mut Cluster, survivors: &[Replica<'_>], may_ask: bool) -> Result<()> {
-    let statuses = statuses(cluster);
-    let findings = statuses.iter().flat_map(|status| &status.findings);
-    let lost = findings.filter(|finding| finding.kind == FindingKind::LostChunk);
-    let lost = BTreeSet::from_iter(lost.map(|finding| (&*finding.topic, finding.partition)));
-    let at_risk = survivors.iter().filter(|(topic, index, _)| lost.contains(&(*topic, *index)));
-    for node in BTreeSet::from_iter(at_risk.map(|replica| replica.2).chain(keeping(&statuses))) {
-        let risk = format!(
-            "node {node} {KEEPS_RECORDS}, which this change can delete: see `sordini store \
-             status`. First stop it and copy its data directory, for `sordini restore --local-only`"
-        );
-        match may_ask {
-            true => despite(&risk, "go on")?,
-            false => warn(&risk),
-        }
-    }
-    Ok(())
-}
+use sordini_core::base::store_status::{FindingKind, KEEPS_RECORDS, SET_ASIDE, StoreStatus};
 
 /// Warns if a node that is to leave may have the records of lost chunks, and returns whether.
 pub fn warn_of_leaving(cluster: &mut Cluster, node: i32) -> bool {
@@ -71,5 +44,10 @@ fn statuses(cluster: &mut Cluster) -> Vec<StoreStatus> {
 }
 
 fn keeping(statuses: &[StoreStatus]) -> impl Iterator<Item = i32> {
-    statuses.iter().filter(|one| one.detail.contains(KEEPS_RECORDS)).map(|one| one.node)
+    statuses.iter().filter(|one| keeps_records(one)).map(|one| one.node)
+}
+
+/// Whether a node keeps offloaded records, in a replica or set aside.
+pub(super) fn keeps_records(status: &StoreStatus) -> bool {
+    [KEEPS_RECORDS, SET_ASIDE].iter().any(|words| status.detail.contains(words))
 }

@@ -125,6 +125,8 @@ pub struct Source {
     pub locks: Vec<Guard>,
     /// The Kafka nodes whose directories were given, in that order.
     pub nodes: Vec<i32>,
+    /// Whether it consists of records that replicas have set aside.
+    pub is_kept: bool,
     /// What is left out or changed, for people.
     pub notes: Vec<String>,
 }
@@ -292,7 +294,7 @@ fn is_partition_directory(disk: &dyn Disk, path: &Path) -> Result<bool> {
 }
 
 impl KafkaLog {
-    fn read(disk: &dyn Disk, path: &Path, start: u64) -> Result<KafkaLog> {
+    pub(super) fn read(disk: &dyn Disk, path: &Path, start: u64) -> Result<KafkaLog> {
         let mut log = KafkaLog { path: path.into(), start, ..KafkaLog::default() };
         for name in disk.names(path)? {
             let path = path.join(&name);

@@ -9,6 +9,7 @@
 pub(crate) mod batches;
 pub(crate) mod groups;
 pub(crate) mod kafka;
+mod kept;
 pub(crate) mod log;
 pub(crate) mod metadata;
 pub(crate) mod replicas;
@@ -90,7 +91,8 @@ pub(crate) struct Order<'a> {
 
 /// Imports the log directories of a stopped Kafka node, or of several of one cluster.
 pub fn run(host: &dyn Host, dirs: &[PathBuf], target: &Target) -> Result<Report> {
-    let mut source = Source::find(host, dirs)?;
+    let is_kept = dirs.iter().any(|dir| kept::parse(dir).is_some());
+    let mut source = if is_kept { kept::find(host, dirs)? } else { Source::find(host, dirs)? };
     settings::drop_tiering(&mut source);
     ensure!(!source.topics.is_empty(), "there are no topics in these directories");
     take(host, source, &Order { sources: dirs, args: target, node: NodeId(1), cuts: None })

@@ -75,6 +75,9 @@ pub fn enter_cluster(
                 .into(),
         );
     }
+    if source.is_kept {
+        return Ok(());
+    }
     let Some(kafka) = &source.metadata else {
         notes.push(
             "no KRaft metadata log was found, so topic configs were not imported, nor broker \

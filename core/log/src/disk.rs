@@ -252,6 +252,9 @@ pub enum OpKind {
     /// directory's sync. A file that has another link, or that another operation or a reader still
     /// uses, is unlinked instead. A missing file is no error.
     Recycle { from: FileName, to: FileName },
+    /// Give a file a second name, or else copy it. Its bytes are durable then, and the name with
+    /// its directory's sync. Neither a missing source nor an existing target is an error.
+    Link { from: FileName, to: FileName },
     /// Give a directory another name. Durable with the parent's sync. A missing source is no error.
     RenameDir { from: DirName, to: DirName },
     /// Remove a file's name. A missing file is no error.
@@ -344,6 +347,8 @@ pub enum Done {
     Sweep(SweepStep),
     /// A segment of this log was read to make its indexes again.
     Reindex { log: LogId },
+    /// A step of creating or removing an [`Aside`](crate::storage::Aside).
+    Aside { log: LogId, number: u32, syncs: bool },
     /// A read or query on somebody's behalf; the ticket says whose.
     Ticket(u64),
     /// Nobody waits for it: a clean-up, or an index. After an error it is tried again later.

@@ -103,6 +103,7 @@ table! {
     ShareWindowFenced "a leader's write of a window was fenced";
     ShareLockExpired "a share group member's lock expired";
     DeadLettersSent "records were sent to a dead letter queue";
+    RecordsSetAside "a replica set records aside whose chunks it could not read";
     SegmentRecycled "a new segment reused the file of a deleted one";
     RecycledFileCut "the deleted records in a reused file were truncated before it was full";
     RequestQueued "a large Produce request waited for its turn to be received";

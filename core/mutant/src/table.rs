@@ -1425,6 +1425,16 @@ pub const MUTANTS: &[Mutant] = &[
         change: "a replica that was replaced while it was away deletes the records of lost chunks",
         known_from: "Sordini b4f8de9a",
     },
+    Mutant {
+        id: "O54",
+        change: "a returning replica deletes its records when the store does not respond",
+        known_from: "Sordini e390b818",
+    },
+    Mutant {
+        id: "O55",
+        change: "records that were set aside are removed without a read of their chunks",
+        known_from: "Sordini e390b818",
+    },
 ];
 
 impl Mutant {

@@ -14,6 +14,8 @@ pub const UNSAFE_SKIP: &str = "a skip may lose intact records";
 
 /// In the detail of a node, it makes the commands of `sordini store` name that node.
 pub const KEEPS_RECORDS: &str = "may have the last copy of offloaded records";
+/// The same for a node that has gone on, and keeps them in a directory of their own.
+pub const SET_ASIDE: &str = "has set offloaded records aside";
 
 /// The number of the tagged field, far above those that Kafka assigns.
 pub const STORE_TAG: u32 = 21_332;

@@ -203,6 +203,7 @@ impl Controller {
         let keeps = |node| {
             health.awaiting_chunks.contains(&node)
                 || health.keeping_removed.contains(&node)
+                || health.keeping_aside.contains(&node)
                 || health.without_view.contains(&node) && is_healthy(replicas, local, peers, node)
         };
         let is_empty = |node| metadata.replicas_on(node) == 0 && !keeps(node);

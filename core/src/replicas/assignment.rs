@@ -158,6 +158,7 @@ impl Replicas {
             return None;
         }
         if self.store.storage.contains(log) {
+            self.set_aside_now(log);
             self.reset_log(log);
         }
         let me = assigned?;

@@ -83,6 +83,8 @@ pub(crate) struct Health {
     pub awaiting_chunks: Vec<NodeId>,
     /// The nodes that keep a removed replica.
     pub keeping_removed: Vec<NodeId>,
+    /// Those that have set records aside, and not yet read their chunks.
+    pub keeping_aside: Vec<NodeId>,
     /// The peers that are unreachable, or have yet to say whether they do.
     pub without_view: Vec<NodeId>,
     /// Whether the disk or the workers hang. A full disk or a shutdown hides that in `condition`.

@@ -191,7 +191,7 @@ impl Replicas {
         }
         self.unclaimed = Unclaimed::new(saved);
         // The last process may have ended before it reset the logs of removed replicas.
-        self.recover_removed(local.me());
+        self.recover_removed(local);
         Ok(())
     }
 

@@ -161,6 +161,7 @@ impl Replicas {
             && replica.log().epoch_before(end) != manifest.epochs.epoch_of(end - 1);
         if has_won && (partition.end() < manifest.end || has_diverged) {
             self.store.marks().mark(Mark::UncleanlyElected);
+            self.set_aside_now(log);
             self.remove_replica(peers, waits, log);
             assignment.begins = true;
         }

@@ -7,9 +7,10 @@ use super::Replicas;
 use super::events::Assignment;
 use crate::config::remote;
 use crate::context::Local;
-use crate::metadata::{PartitionId, Resource};
+use crate::metadata::{FeatureLevel, PartitionId, Resource};
 use crate::partition::{About, Saved};
 use sordini_btree::BTreeMap;
+use sordini_log::storage::AsideId;
 use sordini_log::{LogId, Offset};
 use sordini_mutant::mutant;
 use sordini_raft::NodeId;
@@ -17,19 +18,23 @@ use std::ops::Range;
 
 /// See the module. [`Unclaimed`](super::unclaimed::Unclaimed) has their state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Removed(BTreeMap<LogId, (PartitionId, Range<Offset>)>);
+pub(crate) struct Removed {
+    logs: BTreeMap<LogId, (PartitionId, Range<Offset>)>,
+    /// Whether any topic may have been tiered since the metadata that are being applied.
+    pub may_lag: bool,
+}
 
 impl Removed {
     pub fn logs(&self) -> Vec<LogId> {
-        self.0.keys().copied().collect()
+        self.logs.keys().copied().collect()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.logs.is_empty()
     }
 
     pub fn contains(&self, log: LogId) -> bool {
-        self.0.contains_key(&log)
+        self.logs.contains_key(&log)
     }
 }
 
@@ -37,13 +42,44 @@ impl Replicas {
     /// The partition and the local offsets of a replica, also of a removed one.
     pub(crate) fn local_records(&self, log: LogId) -> Option<(PartitionId, Range<Offset>)> {
         let own = self.partitions.get(&log).map(|own| (own.place(), own.start()..own.end()));
-        own.or_else(|| self.removed.0.get(&log).cloned())
+        own.or_else(|| self.removed.logs.get(&log).cloned())
+    }
+
+    /// The end of those that its manifest lists, if there are any.
+    pub(crate) fn uploaded_end(&self, log: LogId) -> Option<Offset> {
+        let (place, local) = self.local_records(log)?;
+        let manifest = self.metadata.manifest(place)?;
+        Some(local.end.min(manifest.end)).filter(|end| local.start.max(manifest.start) < *end)
+    }
+
+    /// Whether this node or its cluster has an object store.
+    pub(crate) fn has_store(&self, local: &Local) -> bool {
+        local.config.remote.is_enabled || self.metadata.store_owner().is_some()
+    }
+
+    /// Sets a log's records below `end` aside. Returns whether they can be deleted now.
+    pub(crate) fn set_aside(&mut self, log: LogId, end: Offset) -> bool {
+        self.store.storage.set_aside(log, end)
+    }
+
+    /// The same for all its uploaded records, if a partition cannot wait for their chunks.
+    pub(super) fn set_aside_now(&mut self, log: LogId) {
+        let is_guarded = self.metadata.feature_level() >= FeatureLevel::CUSTODY;
+        if let Some(end) = self.uploaded_end(log).filter(|_| mutant!(O54, is_guarded, false)) {
+            self.store.storage.set_aside_now(log, end);
+        }
+    }
+
+    /// Removes records that were set aside.
+    pub(crate) fn remove_aside(&mut self, id: AsideId) {
+        self.store.storage.remove_aside(id);
     }
 
     /// Old metadata may lack the manifest of a partition whose records have been offloaded since.
     pub(super) fn is_tiered(&self, place: PartitionId) -> bool {
         let topic = self.metadata.topic_by_id(place.0).map(|topic| Resource::topic(&topic.name));
-        self.metadata.manifest(place).is_some()
+        self.removed.may_lag
+            || self.metadata.manifest(place).is_some()
             || topic.is_some_and(|topic| remote::is_tiered(self.metadata.configs(&topic)))
     }
 
@@ -61,13 +97,15 @@ impl Replicas {
         if mutant!(O53, is_kept, false) {
             // A new generation voids the reads that are in flight for the replica.
             storage.truncate(log, end);
-            self.removed.0.insert(log, (place, start.min(end)..end));
+            self.removed.logs.insert(log, (place, start.min(end)..end));
             self.unclaimed.insert(log, saved);
         }
     }
 
     /// Resets or keeps the logs of replicas that were removed from this node in an earlier process.
-    pub(super) fn recover_removed(&mut self, me: NodeId) {
+    pub(super) fn recover_removed(&mut self, local: &Local) {
+        let me = local.me();
+        self.removed.may_lag = local.is_clustered() && self.has_store(local);
         let logs = self.unclaimed.removed(&self.partitions, &self.metadata, me);
         let places = if logs.is_empty() { BTreeMap::new() } else { self.metadata.places() };
         for log in logs {
@@ -84,21 +122,21 @@ impl Replicas {
             // The assignment of a learner that has waited is not applied again by itself.
             let members = self.metadata.partition_at(place).map(|known| &known.members);
             if members.is_some_and(|members| self.partitions.own_replica(me, members).is_some()) {
-                self.removed.0.insert(log, (place, Offset(0)..Offset(0)));
+                self.removed.logs.insert(log, (place, Offset(0)..Offset(0)));
             }
         }
     }
 
     /// A log is reset or deleted.
     pub(super) fn forget_removed(&mut self, log: LogId) {
-        if self.removed.0.remove(&log).is_some() {
+        if self.removed.logs.remove(&log).is_some() {
             self.unclaimed.take(log);
         }
     }
 
     /// Resets a kept log. Returns the current assignment, which may have a learner for this node.
     pub(crate) fn release_removed(&mut self, local: &Local, log: LogId) -> Option<Assignment> {
-        let ((topic, index), _) = self.removed.0.get(&log)?.clone();
+        let ((topic, index), _) = self.removed.logs.get(&log)?.clone();
         self.reset_log(log);
         let known = self.metadata.topic_by_id(topic)?;
         let (name, members) = (known.name.clone(), known.partition(index)?.members.clone());
@@ -108,7 +146,7 @@ impl Replicas {
     }
 
     pub(super) fn removed_invariants(&self) {
-        for (log, (_, offsets)) in self.removed.0.iter() {
+        for (log, (_, offsets)) in self.removed.logs.iter() {
             assert!(!self.partitions.contains_key(log), "{log}: a removed replica is in use");
             assert_eq!(self.storage().end(*log), offsets.end, "{log}: a removed replica changed");
         }

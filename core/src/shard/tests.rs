@@ -99,7 +99,7 @@ impl Files {
             OpKind::List { .. } => return Ok(DiskOk::Entries(Vec::<DirEntry>::new())),
             OpKind::Unlink { file } => _ = self.files.remove(&file.path()),
             OpKind::Sync { .. } | OpKind::SyncDir { .. } | OpKind::Truncate { .. } => {}
-            OpKind::RenameDir { .. } | OpKind::RemoveDir { .. } => {}
+            OpKind::RenameDir { .. } | OpKind::RemoveDir { .. } | OpKind::Link { .. } => {}
             OpKind::Read { file, at, len } => {
                 let Some(bytes) = self.files.get(&file.path()) else { return missing(file.path()) };
                 let end = (at + len).min(bytes.len() as u64);

@@ -348,6 +348,7 @@ variants!(OpKind {
     11 Read { file, at, len },
     12 Find { dir, segment, len, end, query },
     13 Recycle { from, to },
+    14 Link { from, to },
 });
 
 variants!(Done {
@@ -361,6 +362,7 @@ variants!(Done {
     7 Reindex { log },
     8 Ticket(ticket),
     9 Nothing,
+    10 Aside { log, number, syncs },
 });
 
 variants!(BootStep {

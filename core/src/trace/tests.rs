@@ -66,6 +66,7 @@ fn events() -> Vec<Event> {
         Done::Boot(BootStep::ReadBlock { file: 3, block: 70_000 }),
         Done::Sweep(SweepStep::Log(LogId(3))),
         Done::Reindex { log: LogId(3) },
+        Done::Aside { log: LogId(3), number: 2, syncs: true },
     ];
     let disk = done.into_iter().zip(results.into_iter().cycle());
     let mut events: Vec<Event> =

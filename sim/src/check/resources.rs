@@ -83,6 +83,7 @@ fn disk(remains: &Leftovers, looks: &mut Looks) -> Result<(), String> {
                 let round = remains.snapshot.storage.rewrites.get(dir);
                 let files = remains.snapshot.storage.files.get(dir);
                 files.is_some_and(|files| files.contains(path))
+                    || remains.snapshot.storage.asides.iter().any(|kept| kept == dir)
                     || round.is_some_and(|round| name.contains(&format!(".{round}.")))
             }
             None => false,

@@ -21,6 +21,7 @@ const PROMISES: &[Promise] = &[
     ("hard links survive unlinking and removal", links_survive_removal),
     ("hard links survive truncation, overwriting and replacement", links_survive_changes),
     ("a file is recycled unless it has another link", only_unshared_files_are_recycled),
+    ("a linked file outlives its first name", own_links_survive),
     ("foreign entries survive their directory's removal", foreign_entries_survive),
     ("what has the name of a new log is renamed", obstacles_are_renamed),
 ];
@@ -92,6 +93,21 @@ fn only_unshared_files_are_recycled(disk: &mut dyn SharedBench) {
         let error = run(disk, OpKind::Read { file, at: 0, len: 1 }).expect_err("its name is gone");
         assert_eq!(error.kind, DiskErrorKind::NotFound);
     }
+}
+
+fn own_links_survive(disk: &mut dyn SharedBench) {
+    let (dir, other) = (log(disk, "orders-0", 7), log(disk, "orders-1", 8));
+    let segment = |dir: &LogDir, base| FileName::Log(dir.clone(), LogFile::Segment(base));
+    let [first, missing] = [0, 1].map(|base| Offset(base).into());
+    ok(disk, write(segment(&dir, first), 0, b"01234", false));
+    for base in [first, first, missing] {
+        ok(disk, OpKind::Link { from: segment(&dir, base), to: segment(&other, base) });
+    }
+    ok(disk, OpKind::SyncDir { dir: DirName::Log(other.clone()) });
+    ok(disk, write(segment(&dir, first), 1, b"ab", true));
+    ok(disk, OpKind::Unlink { file: segment(&dir, first) });
+    disk.reopen();
+    assert_eq!(read(disk, segment(&other, first), 0, 100), b"01234");
 }
 
 fn foreign_entries_survive(disk: &mut dyn SharedBench) {

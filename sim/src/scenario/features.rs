@@ -155,7 +155,7 @@ fn moments(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
     let drawn_elsewhere =
         [super::queues::MARKS, super::recycling::MARKS, super::tiering::MARKS, super::focus::MARKS]
             .concat();
-    marks.retain(|mark| !drawn_elsewhere.contains(&mark.as_str()));
+    marks.retain(|mark| !drawn_elsewhere.contains(&mark.as_str()) && mark != super::tiering::ASIDE);
     let any = shape.faults();
     let endings: Vec<&str> = ENDINGS.iter().copied().filter(|name| any.contains(name)).collect();
     for _ in 0..*chance.pick(&[0, 0, 1, 2]) {

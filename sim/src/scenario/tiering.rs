@@ -24,6 +24,8 @@ pub(super) const DRAWN_HERE: &[&str] = &[
 /// The marks that only tiered runs reach.
 pub(super) const MARKS: &[&str] =
     &["ChunkDeleted", "ChunkUploaded", "CutTaken", "SegmentsOffloaded", "StartRaised"];
+/// A mark that needs a long outage of the store as well.
+pub(super) const ASIDE: &str = "RecordsSetAside";
 
 /// Seeds with this bit are tiered, unless they have a focus; over a quarter of the others are.
 pub(super) const ALWAYS_TIERED: u64 = 1 << 59;
@@ -102,6 +104,17 @@ fn last_copies(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
         };
         let when = format!("{}ms", at + 1000);
         draft.faults.push(loss.and(keys!(kind = "store_loses", then = "remedied", when = when)));
+        // An outage may hide the loss for longer than the follower waits.
+        if at % 5 < 2 && shape.is_small && !draft.head.contains_key("tool") {
+            let outage = keys!(kind = "store_fails", how = "refuse", percent = 100, all = true);
+            let when = format!("{}ms", at + 950);
+            draft.faults.push(outage.and(keys!(when = when, mend = "6500ms")));
+            set!(draft.head, span = "10s");
+            if at.is_multiple_of(5) && shape.allows("power_loss") {
+                let loss = keys!(kind = "power_loss", on = ASIDE, when = "2s..9s", mend = "50ms");
+                draft.faults.push(loss);
+            }
+        }
         // Its replica may be removed meanwhile, and a new one assigned.
         if !at.is_multiple_of(3)
             && shape.allows("moves")

@@ -454,3 +454,56 @@ fn a_replica_that_was_removed_while_it_was_down_keeps_the_records_of_lost_chunks
     until("the new replica is in sync", || count(&cluster, "in_sync") == 3);
     assert_eq!(cluster.ok(3, CONSUME, ""), lines(0..250));
 }
+
+#[test]
+fn a_follower_that_cannot_read_its_chunks_sets_its_records_aside() {
+    let dir = scratch();
+    let [store, lost, rescued] = ["store", "lost", "rescued"].map(|name| dir.path().join(name));
+    let keys = [options(&url(&store)), vec![NO_POINTS.into()]].concat();
+    let mut cluster = SecuredCluster::found(|_, _| keys.clone());
+    cluster.ok(1, &format!("{CREATE} --replicas 3"), "");
+    cluster.ok(1, "topic alter history --unset local.retention.ms --set min.insync.replicas=3", "");
+    until("all nodes apply it", || {
+        (1..=3).all(|id| !cluster.ok(id, DESCRIBE, "").contains("local.retention"))
+    });
+    cluster.ok(1, PRODUCE, &records(0..250));
+    await_states(|words| cluster.ok(1, words, ""), &["ready"; 3]);
+    cluster.kill(3);
+    cluster.ok(1, "topic alter history --set local.retention.ms=1 --set min.insync.replicas=1", "");
+    await_offload(|words| cluster.ok(1, words, ""));
+    (1..=2).for_each(|id| cluster.stop(id));
+    fs::rename(store.join("topics"), &lost).expect("removed");
+    cluster.start_all(|_, id| if id == 3 { Vec::new() } else { keys.clone() });
+
+    let data = cluster.dir().join("3");
+    let kept = || {
+        let mut all = fs::read_dir(&data).expect("listed").map(|one| one.expect("read").path());
+        all.find(|path| path.to_string_lossy().ends_with(".0-250-kept"))
+    };
+    until("the node sets them aside", || kept().is_some());
+    cluster.ok(1, "topic alter history --set min.insync.replicas=3", "");
+    until("it replicates again", || {
+        partition(&cluster.ok(1, DESCRIBE, ""))["in_sync"].as_array().expect("nodes").len() == 3
+    });
+    cluster.ok(1, PRODUCE, &records(250..260));
+    cluster.kill(3);
+    cluster.restart(3, &keys);
+    until("it finds the loss", || {
+        let status = cluster.ok(1, "store status", "");
+        status.contains("has set offloaded records aside") && status.contains("is missing. If")
+    });
+    cluster.ok(1, "topic alter history --set min.insync.replicas=1", "");
+    cluster.ok(1, "reassignment start history-0=1,2", "");
+    until("a decommissioning would wait", || {
+        let preview = cluster.run(1, "cluster decommission 3 --dry-run", "");
+        text(&preview.stderr).contains("stays in the cluster while it runs")
+    });
+
+    let (from, to) = (kept().expect("it stays"), rescued.display());
+    offline(&format!("import {} --data {to} --keep-expired", from.display()));
+    assert_eq!(Shell::new(&rescued).ok(CONSUME), lines(0..250));
+
+    copy(&lost, &store.join("topics"));
+    until("the directory is removed", || kept().is_none());
+    assert_eq!(cluster.ok(3, CONSUME, ""), lines(0..260));
+}

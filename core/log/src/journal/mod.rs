@@ -152,6 +152,8 @@ pub struct Journal {
     /// What time it is, as the groups' footers say it.
     wall: WallGuard,
     memory: Memory,
+    /// Whether no further group may be written for now.
+    pub(crate) is_held: bool,
     /// Rare states that it came to.
     pub(crate) marks: MarkCounts,
 }
@@ -252,6 +254,7 @@ impl Journal {
             refused: Refused::default(),
             wall: WallGuard::default(),
             memory: Memory::default(),
+            is_held: false,
             marks: MarkCounts::default(),
         }
     }
@@ -451,7 +454,7 @@ impl Journal {
     fn write_next(&mut self, out: &mut Vec<DiskOp>) {
         self.write_closed(out);
         let free = mutant!(B06, self.flight.is_none(), true);
-        if free && self.queue.is_empty() && !self.open.is_empty() {
+        if free && !self.is_held && self.queue.is_empty() && !self.open.is_empty() {
             let blocks = self.open.blocks(self.echo.entries.len(), 0);
             if let Some(place) = self.ring.place(blocks)
                 && !self.rewrites_header(out)
@@ -464,7 +467,7 @@ impl Journal {
 
     /// Hands the oldest full group to the disk.
     fn write_closed(&mut self, out: &mut Vec<DiskOp>) {
-        if self.flight.is_some() {
+        if self.flight.is_some() || self.is_held {
             return;
         }
         let Some(group) = self.queue.front() else { return };

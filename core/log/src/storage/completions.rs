@@ -40,6 +40,9 @@ impl Storage {
             Done::Removal { log, step } => self.removal_done(now, log, step, &result, out, notes),
             Done::Sweep(step) => self.sweep_done(now, step, result, out, notes),
             Done::Reindex { .. } => self.reindex.done(result, &mut self.logs, out, notes),
+            Done::Aside { log, number, syncs } => {
+                self.aside_done(now, ((log, number), syncs), &result, notes);
+            }
             Done::Nothing => self.cleanup_done(now, &result, notes),
             Done::Ticket(ticket) => panic!("ticket {ticket} belongs to whoever asked"),
         }
@@ -215,12 +218,17 @@ impl Storage {
         &mut self,
         now: Now,
         step: SweepStep,
-        result: DiskResult,
+        mut result: DiskResult,
         out: &mut Vec<DiskOp>,
         notes: &mut Vec<Note>,
     ) {
         if let Err(e) = &result {
             self.failed(now, Purpose::Sweep, e, notes);
+        }
+        // The segments of a restarted log are unknown to it, but may not be linked yet.
+        if matches!(step, SweepStep::Log(id) if self.asides.is_pending(id)) {
+            self.sweep.later(now);
+            result = Ok(DiskOk::Unit);
         }
         let entries = self.sweep.done(step, result, &mut self.logs, &self.removals, out);
         if let SweepStep::Log(id) = step
@@ -237,7 +245,7 @@ impl Storage {
     }
 
     /// Something that nobody waits for was done; what was not is looked for again later.
-    fn cleanup_done(&mut self, now: Now, result: &DiskResult, notes: &mut Vec<Note>) {
+    pub(super) fn cleanup_done(&mut self, now: Now, result: &DiskResult, notes: &mut Vec<Note>) {
         self.left_foreign(result, notes);
         let Err(e) = result else { return };
         let verdict = self.failed(now, Purpose::Cleanup, e, notes);

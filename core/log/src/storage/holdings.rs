@@ -21,6 +21,8 @@ pub struct Holdings {
     pub files: BTreeMap<String, Vec<String>>,
     /// Directories in which a cleaning or repair is writing files, with the round in their names.
     pub rewrites: BTreeMap<String, u32>,
+    /// The directories with records that were set aside.
+    pub asides: Vec<String>,
 }
 
 /// How full things are, in bytes.
@@ -80,6 +82,7 @@ impl Storage {
             cached_bytes: self.cached_bytes,
             unwritten_bytes: self.space.unwritten_bytes,
             removals: self.removals.len(),
+            asides: self.asides().map(super::Aside::name).collect(),
             logs: self.logs.len(),
             files: self.logs.values().map(|log| (path(log), files(log))).collect(),
         }

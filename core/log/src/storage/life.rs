@@ -9,6 +9,7 @@
 //! | Serving | the end of the process                      |                                     |
 //! | Failed  | the end of the process, which is due        |                                     |
 
+use super::aside::Asides;
 use super::boot::{self, Boot, Restored};
 use super::remove::Removals;
 use super::replay::Rebuilt;
@@ -117,6 +118,7 @@ impl Storage {
         }
         self.logs = logs.into();
         self.removals = Removals::found(removals);
+        self.asides = Asides::found(&restored.names);
         let mut foreign = restored.names;
         for dir in self.logs.values().map(|log| &log.dir).chain(self.removals.named()) {
             self.spellings.insert(dir);

@@ -12,6 +12,7 @@
 //! lost indexes ([`reindex`]). This file is what the owner calls; [`completions`] is what the disk
 //! answers.
 
+mod aside;
 mod boot;
 pub mod check;
 mod checkpointing;
@@ -44,6 +45,7 @@ mod write;
 pub use crate::checkpoint::Section;
 pub use crate::config::{RecycleConfig, StorageConfig};
 pub use crate::time_read::{Latest, TimeQuery};
+pub use aside::{Aside, AsideId};
 pub use holdings::{Holdings, Levels};
 pub use pins::PINNED_MS_MAX;
 pub use waves::Urgency;
@@ -62,6 +64,7 @@ use crate::time::{Mono, Now, Wall};
 use crate::time_read::TimeRead;
 use crate::tracked::Tracked;
 use crate::writer::DirectoryState;
+use aside::Asides;
 use bytes::Bytes;
 use checkpointing::Checkpointing;
 use eviction::Arrivals;
@@ -109,6 +112,7 @@ pub struct Storage {
     space: Space,
     checkpointing: Checkpointing,
     removals: Removals,
+    asides: Asides,
     spares: Spares,
     pins: Pins,
     spellings: Spellings,
@@ -160,6 +164,7 @@ impl Storage {
             space: Space::default(),
             checkpointing: Checkpointing::default(),
             removals: Removals::default(),
+            asides: Asides::default(),
             spares: Spares::default(),
             pins: Pins::default(),
             spellings: Spellings::default(),
@@ -237,7 +242,8 @@ impl Storage {
         let expiry = self.cached.expire_at.filter(|_| self.is_serving());
         let spares = self.spares.deadline().filter(|_| self.is_serving());
         let pins = self.pins.deadline().filter(|_| self.is_serving());
-        Mono::earliest([Mono::earliest(times), replaced, expiry, spares, pins])
+        let asides = self.asides.deadline().filter(|_| self.is_serving());
+        Mono::earliest([Mono::earliest(times), replaced, expiry, spares, pins, asides])
     }
 
     /// Makes a log. Its id must never have been used. True once the returned group is durable; its

@@ -206,6 +206,7 @@ impl Storage {
     /// Starts what may start: pieces of logs, steps of a checkpoint, things that a full disk
     /// refused.
     pub(super) fn pump(&mut self, now: Now, out: &mut Vec<DiskOp>) {
+        self.asides.submit(now.mono, out);
         self.release_spares(now, out);
         self.release_pinned(now, out);
         if self.space.must_wait(now) {

@@ -103,10 +103,8 @@ impl Tiering {
             logs.extend(std::mem::take(&mut self.unconfirmed.0));
         }
         let settings = &cx.local.config.remote;
-        self.custody.flush(replicas, cx, self.last_copies.is_waiting(now), &mut out);
-        if settings.is_enabled {
-            self.last_copies.flush(replicas, cx);
-        }
+        self.custody.flush(replicas, cx, self.last_copies.waits_for(replicas, now), &mut out);
+        self.last_copies.flush(replicas, cx);
         if settings.is_writable() {
             let count = cx.local.limits.scan_items_max;
             for log in self.scan.next(&replicas.partitions, count, now, settings.interval_ms) {
@@ -177,6 +175,7 @@ impl Tiering {
             return Some(Mono(0));
         }
         let custody = self.custody.deadline(&replicas.metadata, local);
+        let custody = Mono::earliest([custody, self.last_copies.deadline(replicas)]);
         if !local.config.remote.is_writable() {
             return Mono::earliest([self.unconfirmed.1, custody, self.cuts.deadline()]);
         }
@@ -224,6 +223,7 @@ impl Tiering {
             Some(Purpose::Scrub(epoch, n)) => self.cuts.on_scrub(replicas, cx, (epoch, n), result),
             Some(Purpose::Recheck(log)) => self.on_recheck(replicas, cx, log, &result),
             Some(Purpose::LastCopy(log)) => self.on_last_copy_read(replicas, cx, log, result),
+            Some(Purpose::Aside) => self.on_aside_read(replicas, cx, &result),
             Some(Purpose::Merge(log)) => {
                 self.merges.on_store(replicas, cx, &mut self.uploads, log, result)
             }

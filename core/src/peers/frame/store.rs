@@ -24,14 +24,17 @@ pub struct StoreView {
     pub awaits_chunks: bool,
     /// Whether it keeps a removed replica for that reason, which a new one would wait for.
     pub keeps_removed: bool,
+    /// Whether it has set such records aside.
+    pub has_set_aside: bool,
 }
 
 pub(super) fn put(out: &mut BytesMut, view: &StoreView) {
     out.put_slice(&EXTENSION);
     out.put_u8(KIND);
-    let StoreView { process, state, url, token, result, awaits_chunks, keeps_removed } = *view;
+    let StoreView { process, state, url, token, result, .. } = *view;
     // Earlier releases ignore the upper half.
-    let url = u64::from(url) | (u64::from(awaits_chunks) << 32) | (u64::from(keeps_removed) << 33);
+    let flags = (32..).zip([view.awaits_chunks, view.keeps_removed, view.has_set_aside]);
+    let url = flags.fold(u64::from(url), |url, (bit, is_set)| url | (u64::from(is_set) << bit));
     let numbers = [process, state as u64, url, token, result.0, result.1.into()];
     numbers.into_iter().for_each(|number| out.put_u64(number));
 }
@@ -39,7 +42,16 @@ pub(super) fn put(out: &mut BytesMut, view: &StoreView) {
 pub(super) fn read(bytes: &mut Bytes) -> Option<StoreView> {
     let [process, state, url, token, sought, is_found] = numbers(bytes)?;
     let state = *StoreState::ALL.get(usize::try_from(state).ok()?)?;
-    let (awaits_chunks, keeps_removed) = (url & (1 << 32) != 0, url & (1 << 33) != 0);
+    let [awaits_chunks, keeps_removed, has_set_aside] = [32, 33, 34].map(|b| url & (1 << b) != 0);
     let (url, result) = (url as u32, (sought, is_found != 0));
-    Some(StoreView { process, state, url, token, result, awaits_chunks, keeps_removed })
+    Some(StoreView {
+        process,
+        state,
+        url,
+        token,
+        result,
+        awaits_chunks,
+        keeps_removed,
+        has_set_aside,
+    })
 }

@@ -178,6 +178,7 @@ fn all() -> Vec<Frame> {
         Frame::Store(StoreView { process: 1, token: 2, result: (3, true), ..Default::default() }),
         Frame::Store(StoreView { url: u32::MAX, awaits_chunks: true, ..Default::default() }),
         Frame::Store(StoreView { keeps_removed: true, ..Default::default() }),
+        Frame::Store(StoreView { has_set_aside: true, ..Default::default() }),
         Frame::Listeners(Listeners(vec![("IN".into(), Endpoint { host: "a".into(), port: 1 })])),
         Frame::Leader(LeaderReport { log, epoch: 5, version: 2, isr: vec![NodeId(1), NodeId(3)] }),
         relay(Frame::Elect { log }),

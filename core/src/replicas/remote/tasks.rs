@@ -35,6 +35,8 @@ pub(crate) enum Purpose {
     Recheck(LogId),
     /// The same by a replica that was away.
     LastCopy(LogId),
+    /// The same for records that it has set aside.
+    Aside,
     /// The check of a chunk of this log, before it replaces others.
     Readback(LogId),
     /// The download of a small chunk of this log.
@@ -99,7 +101,7 @@ impl Purpose {
             Purpose::Scrub(..) => Sharer::Scrub,
             Purpose::Merge(_) => Sharer::Merges,
             Purpose::Cut(_) | Purpose::Follow => Sharer::Cuts,
-            Purpose::Salvage => Sharer::Salvage,
+            Purpose::Salvage | Purpose::Aside => Sharer::Salvage,
         }
     }
 }
@@ -280,7 +282,7 @@ impl StoreTasks {
             Err(StoreError { kind: StoreErrorKind::NotFound, .. })
                 if matches!(
                     purpose,
-                    Purpose::Owner | Purpose::Custody(_) | Purpose::LastCopy(_)
+                    Purpose::Owner | Purpose::Custody(_) | Purpose::LastCopy(_) | Purpose::Aside
                 ) => {}
             Err(error) => self.counts.errors += u64::from(error.kind != StoreErrorKind::Exists),
         }

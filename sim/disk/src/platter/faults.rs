@@ -155,7 +155,9 @@ impl Role {
 /// Role and verb of an operation.
 pub fn classify(kind: &OpKind) -> (Role, Verb) {
     match kind {
-        OpKind::Create { file, .. } => (Role::of_file(file), Verb::Create),
+        OpKind::Create { file, .. } | OpKind::Link { to: file, .. } => {
+            (Role::of_file(file), Verb::Create)
+        }
         OpKind::Write { file, .. } => (Role::of_file(file), Verb::Write),
         OpKind::Sync { file } => (Role::of_file(file), Verb::Sync),
         OpKind::Truncate { file, .. } => (Role::of_file(file), Verb::Truncate),

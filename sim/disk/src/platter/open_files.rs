@@ -55,7 +55,7 @@ impl OpenFiles {
                 self.clear();
             }
             OpKind::Create { .. } | OpKind::Write { .. } | OpKind::Truncate { .. } => {}
-            OpKind::Sync { .. } | OpKind::SyncDir { .. } => {}
+            OpKind::Sync { .. } | OpKind::SyncDir { .. } | OpKind::Link { .. } => {}
             OpKind::List { .. } | OpKind::Read { .. } | OpKind::Find { .. } => {}
         }
     }

@@ -43,6 +43,7 @@ impl Platter {
             }
             OpKind::Recycle { from, .. } if self.is_foreign(&from.dir()) => Ok(DiskOk::Unit),
             OpKind::Recycle { from, to } => self.recycle(&from.path(), &to.path()),
+            OpKind::Link { from, to } => self.link(&from, &to, sync),
             OpKind::RenameDir { from, to } => self.rename_dir(&from, &to),
             OpKind::Unlink { file } if self.is_foreign(&file.dir()) => Ok(DiskOk::Unit),
             OpKind::Unlink { file } => self.unlink(&file.path()),
@@ -308,6 +309,23 @@ impl Platter {
         self.names.rename(&source, &target);
         self.check_foreign();
         Ok(DiskOk::Unit)
+    }
+
+    /// A node has only one name here, so this is a copy that a full disk does not refuse.
+    fn link(&mut self, from: &FileName, to: &FileName, sync: Sync) -> DiskResult {
+        let source = match self.file(from, Missing::Error) {
+            Err(e) if e.kind == DiskErrorKind::NotFound => return Ok(DiskOk::Unit),
+            source => source?,
+        };
+        if self.names.find(&to.path()).is_some() {
+            return Ok(DiskOk::Unit);
+        }
+        let node = self.file(to, Missing::Make)?;
+        let mut copy = File::default();
+        copy.write(0, &self.files[&source].read(0, u64::MAX));
+        self.used += copy.len();
+        self.files.insert(node, copy);
+        self.settle(node, sync)
     }
 
     fn recycle(&mut self, from: &str, to: &str) -> DiskResult {

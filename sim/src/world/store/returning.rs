@@ -1,5 +1,6 @@
 //! The check `records_kept` on the disks: a node that was away keeps the offloaded records whose
-//! chunk was lost meanwhile, also if its replica has been removed.
+//! chunk was lost meanwhile, also if its replica has been removed. If it cannot know of the loss,
+//! or cannot wait, it sets them aside.
 
 use super::Trouble;
 use crate::check::KEPT;
@@ -8,11 +9,12 @@ use crate::heap::{MS, Nanos};
 use crate::store::objects;
 use crate::world::{Actor, Node, World};
 use sordini_btree::BTreeMap;
-use sordini_core::base::store_status::KEEPS_RECORDS;
+use sordini_core::base::store_status::{KEEPS_RECORDS, SET_ASIDE};
 use sordini_core::config::remote::is_tiered;
 use sordini_core::metadata::remote::Chunk;
 use sordini_core::metadata::{FeatureLevel, Resource};
 use sordini_core::partition::Partition;
+use sordini_log::storage::Aside;
 use sordini_log::{LogId, Mono};
 use sordini_raft::consensus::ReplicaId;
 use std::ops::Range;
@@ -34,6 +36,8 @@ pub(super) struct Returned {
     named: Option<String>,
     /// The offsets of its replicas after its last turn.
     logs: Logs,
+    /// What it had set aside then.
+    asides: Vec<Aside>,
 }
 
 /// The offsets of a node's logs, and the replicas unless they have been removed.
@@ -41,6 +45,10 @@ type Logs = BTreeMap<LogId, (Option<ReplicaId>, Range<u64>)>;
 
 fn overlap(a: &Range<u64>, b: &Range<u64>) -> Range<u64> {
     a.start.max(b.start)..a.end.min(b.end)
+}
+
+fn offsets_of(aside: &Aside) -> Range<u64> {
+    aside.offsets.start.0..aside.offsets.end.0
 }
 
 fn offsets(replica: &Partition) -> Range<u64> {
@@ -69,9 +77,8 @@ impl World {
             let logs = Some(self.offsets_on(id)).filter(|logs| !logs.is_empty()).unwrap_or(removed);
             let known =
                 lost.keys().filter(|key| self.is_reported(key, self.now)).cloned().collect();
-            self.store
-                .returned
-                .insert(id, Returned { at: self.now, lost, known, named: None, logs });
+            let returned = Returned { at: self.now, lost, known, logs, ..Returned::default() };
+            self.store.returned.insert(id, returned);
         }
     }
 
@@ -122,13 +129,13 @@ impl World {
 
     /// After a node's turn.
     pub(in crate::world) fn check_returned(&mut self, id: u32) -> Result<(), Failure> {
-        let Some(Returned { at, mut lost, known, mut named, logs: before }) =
+        let Some(Returned { at, mut lost, known, mut named, logs: before, asides: were_aside }) =
             self.store.returned.remove(&id)
         else {
             return Ok(());
         };
         lost.retain(|key, _| self.store.losses.is_lost(key) && self.store.listed.1.contains(key));
-        if lost.is_empty() || self.is_keyless(id) || self.store.wrong.contains_key(&id) {
+        if lost.is_empty() || self.store.wrong.contains_key(&id) {
             return Ok(());
         }
         let (mut logs, metadata) =
@@ -148,27 +155,47 @@ impl World {
         let is_guarded = metadata.feature_level() >= FeatureLevel::CUSTODY;
         let deleted = |(key, (log, chunk)): (&String, &(LogId, Range<u64>))| {
             let (was, had) = before.get(log)?;
-            let kept_from = match logs.get(log) {
-                Some((is, has)) if is == was || is.is_none() => has.start,
-                _ if self.must_keep_removed(id, *log, &overlap(chunk, had)) => u64::MAX,
+            let (kept_from, can_wait) = match logs.get(log) {
+                Some((is, has)) if is == was || is.is_none() => (has.start, true),
+                _ if self.had_last_copy(id, *log, &overlap(chunk, had)) => {
+                    (u64::MAX, !self.is_voter_on(id, *log))
+                }
                 _ => return None,
             };
             let (place, name) = objects::name_of(key)?;
             let start = had.start.max(self.store.logs.get(&place)?.start?);
             let deleted = overlap(chunk, &(start..had.end.min(kept_from)));
             let manifest = metadata.manifest(place);
-            let could_know = manifest.is_some_and(|own| own.object(name).is_some())
-                || manifest.is_none_or(|own| own.end <= name.base) && must_wait;
+            let is_listed = manifest.is_some_and(|own| own.object(name).is_some());
+            let is_ahead = manifest.is_none_or(|own| own.end <= name.base);
             let must_keep = || {
                 can_read
                     || must_wait
                     || named.as_ref() == Some(key)
                     || known.contains(key) && self.is_reported(key, at)
             };
-            (could_know && !deleted.is_empty() && must_keep())
+            let could_know = (is_listed || is_ahead && must_wait) && !self.is_keyless(id);
+            // Only the footers of all chunks are read, so damage within one may go unnoticed.
+            let must_set_aside = || {
+                (is_listed || is_ahead)
+                    && (self.store.stored(key).is_none() || !can_wait)
+                    && !self.is_set_aside(*log, &deleted)
+            };
+            (!deleted.is_empty() && (could_know && can_wait && must_keep() || must_set_aside()))
                 .then(|| format!("node {id} deleted {deleted:?} of {log}, although {key} is lost"))
         };
-        if let Some(what) = lost.iter().filter(|_| is_guarded).find_map(deleted) {
+        let asides = Vec::from_iter(self.asides_on(id).cloned());
+        let removed = |(key, (log, chunk)): (&String, &(LogId, Range<u64>))| {
+            let (place, name) = objects::name_of(key)?;
+            let own = metadata.manifest(place).filter(|own| own.object(name).is_some())?;
+            let chunk = chunk.start.max(own.start.0)..chunk.end;
+            let mut gone =
+                were_aside.iter().filter(|one| one.id.0 == *log && !asides.contains(one));
+            let gone = gone.find(|one| !overlap(&chunk, &offsets_of(one)).is_empty())?;
+            Some(format!("node {id} removed {}, although {key} is lost", gone.name()))
+        };
+        let what = lost.iter().find_map(|one| deleted(one).or_else(|| removed(one)));
+        if let Some(what) = what.filter(|_| is_guarded) {
             return Err(Failure::new(KEPT, what));
         }
         self.looks.entry(KEPT).or_default().judge();
@@ -176,8 +203,23 @@ impl World {
             let detail = self.nodes[id as usize].shard.node().store_status(Mono(0)).detail;
             named = lost.keys().find(|key| detail.contains(*key)).cloned().or(named);
         }
-        self.store.returned.insert(id, Returned { at, lost, known, named, logs });
+        self.store.returned.insert(id, Returned { at, lost, known, named, logs, asides });
         Ok(())
+    }
+
+    fn asides_on(&self, id: u32) -> impl Iterator<Item = &Aside> {
+        self.nodes[id as usize].shard.node().storage().asides()
+    }
+
+    /// Whether some node has set these records aside. A follower may rely on its leader for that.
+    fn is_set_aside(&self, log: LogId, records: &Range<u64>) -> bool {
+        let has = |one: &Aside| one.id.0 == log && overlap(records, &offsets_of(one)) == *records;
+        self.nodes.iter().any(|node| {
+            let files = node.platter.list();
+            let mut found =
+                files.iter().filter_map(|(path, _)| Aside::parse(path.split('/').next()?));
+            self.asides_on(node.id).any(has) || found.any(|one| has(&one))
+        })
     }
 
     fn replica_on(&self, id: u32, log: LogId) -> Option<&Partition> {
@@ -205,22 +247,32 @@ impl World {
             .filter(|(_, offsets)| offsets.end > 0)
     }
 
-    /// Whether a running node has not yet deleted a removed replica of a tiered partition.
+    /// Whether a running node has not yet deleted a removed replica of a tiered partition, or
+    /// records that it has set aside and whose chunks it can read.
     pub(in crate::world) fn has_removed_replicas(&self) -> bool {
-        self.nodes.iter().any(|node| node.up && self.removed_on(node.id).next().is_some())
+        let has_asides = |node: &Node| {
+            self.asides_on(node.id).next().is_some()
+                && !self.store.losses.has(objects::Kind::Chunk)
+                && !self.is_keyless(node.id)
+                && node.shard.node().store_status(Mono(0)).detail.contains(SET_ASIDE)
+        };
+        let mut running = self.nodes.iter().filter(|node| node.up);
+        running.any(|node| self.removed_on(node.id).next().is_some() || has_asides(node))
     }
 
-    /// Whether a log that a node has reset had the last copy of these offsets, and that node is
-    /// not needed as a voter at once.
-    fn must_keep_removed(&self, id: u32, log: LogId, lost: &Range<u64>) -> bool {
-        let is_voter = self.replica_on(id, log).is_some_and(|own| {
-            let replica = &own.replicated.replica;
-            !replica.hard().configuration.learners.contains(&replica.me())
-        });
+    /// Whether a log that a node has reset had the last copy of these offsets.
+    fn had_last_copy(&self, id: u32, log: LogId, lost: &Range<u64>) -> bool {
         let mut others = self.nodes.iter().filter_map(|node| self.replica_on(node.id, log));
         self.nodes[id as usize].shard.node().storage().contains(log)
-            && !is_voter
             && others.all(|other| overlap(lost, &offsets(other)) != *lost)
+    }
+
+    /// A new voter is needed at once.
+    fn is_voter_on(&self, id: u32, log: LogId) -> bool {
+        self.replica_on(id, log).is_some_and(|own| {
+            let replica = &own.replicated.replica;
+            !replica.hard().configuration.learners.contains(&replica.me())
+        })
     }
 
     /// Whether the controller knows of a loss, and can have told a node that returned then.

@@ -189,6 +189,13 @@ impl Mem {
                 let (dir, name) = self.parent(&to.path())?;
                 self.names(dir).insert(name, node);
             }
+            OpKind::Link { from, to } => {
+                if let Some(node) = self.find(&from.path()) {
+                    self.sync(&from.path())?;
+                    let (dir, name) = self.parent(&to.path())?;
+                    self.names(dir).insert(name, node);
+                }
+            }
             OpKind::RenameDir { from, .. } if self.no_rename => {
                 return Err(error(DiskErrorKind::Full, &from.path()));
             }

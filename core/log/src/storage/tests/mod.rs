@@ -1,5 +1,6 @@
 //! Stories about a shard's storage on a disk in memory.
 
+mod aside;
 mod chain;
 mod checking;
 mod checkpoints;

@@ -90,6 +90,7 @@ impl Custody {
         };
         replicas.health.awaiting_chunks = nodes(|view| view.awaits_chunks);
         replicas.health.keeping_removed = nodes(|view| view.keeps_removed);
+        replicas.health.keeping_aside = nodes(|view| view.has_set_aside);
         let has_view = |node: &NodeId| states.iter().any(|(one, _)| one == node);
         replicas.health.without_view = peers.nodes().filter(|node| !has_view(node)).collect();
     }
@@ -136,7 +137,7 @@ impl Custody {
         &mut self,
         replicas: &mut Replicas,
         cx: &mut Context<'_, '_>,
-        awaits_chunks: bool,
+        (awaits_chunks, has_set_aside): (bool, bool),
         out: &mut Vec<Output>,
     ) {
         let (now, settings) = (cx.now(), &cx.local.config.remote);
@@ -156,7 +157,11 @@ impl Custody {
         let state = self.assess(&replicas.metadata, cx.local);
         if has_probes && cx.local.is_clustered() {
             // Without current metadata it reads no chunks, but keeps its removed replicas.
-            self.probes.announce(cx, state, (awaits_chunks, !replicas.removed.is_empty()));
+            self.probes.announce(
+                cx,
+                state,
+                (awaits_chunks, !replicas.removed.is_empty(), has_set_aside),
+            );
             self.compare_with_peers(cx, state);
         }
         let is_new = std::mem::replace(&mut self.state, state) != state;

@@ -143,9 +143,9 @@ impl Probes {
         &mut self,
         cx: &mut Context<'_, '_>,
         state: StoreState,
-        (awaits_chunks, keeps_removed): (bool, bool),
+        (awaits_chunks, keeps_removed, has_set_aside): (bool, bool, bool),
     ) {
-        let view = StoreView { state, awaits_chunks, keeps_removed, ..self.own };
+        let view = StoreView { state, awaits_chunks, keeps_removed, has_set_aside, ..self.own };
         if std::mem::replace(&mut self.own, view) == view && cx.now() < self.view_due {
             return;
         }

@@ -4,9 +4,10 @@
 //! paused or cut off hears of it much later, so it reads them itself: first all footers, and then
 //! whole chunks for up to [`WAIT_MS`]. Meanwhile it ignores the messages with that start, which
 //! their sender repeats. A lost chunk keeps it waiting until the object is back, or the manifest no
-//! longer lists it. An error is no evidence of a loss: an outage must not stop replication. The
-//! controller's report is.
+//! longer lists it. An outage must not stop replication, so a replica that cannot read the chunks
+//! [sets its records aside](aside) and goes on, unless the controller reports a loss.
 
+mod aside;
 mod contacts;
 mod removed;
 mod reports;
@@ -42,6 +43,7 @@ const REREAD_MS: (u64, u64) = (100, 30_000);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LastCopies {
     contacts: Contacts,
+    asides: aside::Asides,
     audits: BTreeMap<LogId, Audit>,
     reading: BTreeMap<LogId, Check>,
     /// The logs whose next footer waits for a read to end.
@@ -77,6 +79,8 @@ struct Audit {
     /// When it began to wait for its next footer, and when it had first read all of them.
     since: Mono,
     whole_since: Option<Mono>,
+    /// Whether its last read has failed.
+    has_failed: bool,
     /// When it last ignored a message.
     asked_at: Mono,
     /// What it has found itself, and what the controller has last reported.
@@ -157,8 +161,12 @@ impl Tiering {
 
 impl LastCopies {
     /// End of a turn.
-    pub(super) fn flush(&mut self, replicas: &Replicas, cx: &Context<'_, '_>) {
+    pub(super) fn flush(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
         let now = cx.now();
+        self.asides.flush(replicas, cx);
+        if !replicas.has_store(cx.local) {
+            return;
+        }
         self.contacts.observe(cx.peers, now);
         if !self.audits.is_empty() && self.prune_at <= now {
             self.prune_at = now.after_ms(WAIT_MS);
@@ -172,12 +180,18 @@ impl LastCopies {
 
     /// What this node keeps because of a lost chunk, and the remedy.
     pub fn report(&self, replicas: &Replicas) -> Option<String> {
-        self.audits.keys().find_map(|log| self.describe(replicas, *log))
+        let kept = self.audits.keys().find_map(|log| self.describe(replicas, *log));
+        kept.into_iter().chain(self.asides.report(replicas)).reduce(|a, b| format!("{a}. It {b}"))
     }
 
-    /// Whether some replica is behind because it waits for its chunks.
-    pub(super) fn is_waiting(&self, now: Mono) -> bool {
-        now < self.waits_until && !self.audits.is_empty()
+    /// Whether some replica is behind because it waits for its chunks, and whether records that
+    /// were set aside wait for theirs.
+    pub(super) fn waits_for(&self, replicas: &Replicas, now: Mono) -> (bool, bool) {
+        (now < self.waits_until && !self.audits.is_empty(), self.asides.is_waiting(replicas))
+    }
+
+    pub(super) fn deadline(&self, replicas: &Replicas) -> Option<Mono> {
+        self.asides.deadline(replicas)
     }
 
     fn warn(&mut self, replicas: &Replicas, cx: &mut Context<'_, '_>, log: LogId) {
@@ -214,6 +228,9 @@ impl LastCopies {
         records: (LogId, Offset),
         has_store: bool,
     ) -> bool {
+        if !cx.local.config.remote.is_enabled {
+            return !replicas.set_aside(records.0, records.1);
+        }
         let holds = self.holds(replicas, cx, records, has_store);
         if holds {
             self.waits_until = cx.now().after_ms(WAIT_MS);
@@ -262,7 +279,10 @@ impl LastCopies {
         }
         // Neither a pause nor the join may use up the wait.
         let since = since.max(self.contacts.resumed_at).max(self.joined_at.unwrap_or(since));
-        audit.loss.is_some() && has_store || is_pending && now < since.after_ms(wait_ms)
+        let is_read = audit.loss.is_none() && audit.target <= audit.footers && !audit.has_failed;
+        audit.loss.is_some() && has_store
+            || is_pending && now < since.after_ms(wait_ms)
+            || mutant!(O54, !is_read, false) && !replicas.set_aside(log, audit.target)
     }
 
     /// Begins a log's next read, if it can. Returns whether any remains.
@@ -317,7 +337,10 @@ impl LastCopies {
         let (check, now) = (self.reading.remove(&log).expect("it waits for its read"), cx.now());
         let audit = self.audits.get_mut(&log)?;
         let Object::Chunk(_, chunk) = check.object else { unreachable!("only chunks are read") };
-        match (check.judge(result), &mut audit.loss) {
+        let finding = check.judge(result);
+        audit.has_failed =
+            !matches!(finding, Finding::Intact(_)) && is_needed(replicas, log, check);
+        match (finding, &mut audit.loss) {
             _ if !is_needed(replicas, log, check) => {}
             (_, Some(Loss { check: failed, .. }))
                 if (failed.object, failed.part) != (check.object, check.part) => {}
@@ -356,6 +379,7 @@ impl LastCopies {
             Purpose::LastCopy(log) => Some(log),
             _ => None,
         });
+        self.asides.invariants(pending);
         assert!(self.reading.keys().eq(&requested), "the requests of returning replicas");
         assert!(self.reading.len() <= READS_MAX, "too many reads of returning replicas");
         assert!(self.waiting.is_empty() || !self.reading.is_empty(), "replicas wait for no read");
@@ -412,7 +436,7 @@ impl Audit {
 
 /// Below that feature level, no command could end a wait.
 fn is_guarded(replicas: &Replicas, cx: &Context<'_, '_>) -> bool {
-    cx.local.config.remote.is_enabled && replicas.metadata.feature_level() >= FeatureLevel::CUSTODY
+    replicas.has_store(cx.local) && replicas.metadata.feature_level() >= FeatureLevel::CUSTODY
 }
 
 /// Whether the manifest lists a chunk, and the replica has some of its records.

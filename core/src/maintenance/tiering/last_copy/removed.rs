@@ -19,6 +19,8 @@ impl Tiering {
         cx: &Context<'_, '_>,
         Assignment { about, members, .. }: &Assignment,
     ) {
+        replicas.removed.may_lag =
+            replicas.has_store(cx.local) && !replicas.has_current_metadata(cx.peers);
         let Some(partition) = replicas.partitions.get(&about.log) else { return };
         let replica = &partition.replicated.replica;
         let is_current = replica.standing().leader.is_some()
@@ -38,12 +40,8 @@ impl Tiering {
         let (own, now) = (&mut self.last_copies, cx.now());
         let has_store = !self.custody.has_wrong_store(now);
         logs.retain(|log| {
-            let target = replicas.local_records(*log).and_then(|(place, local)| {
-                let manifest = replicas.metadata.manifest(place)?;
-                let end = local.end.min(manifest.end);
-                (local.start.max(manifest.start) < end).then_some(end)
-            });
-            let Some(target) = target.filter(|_| is_guarded(replicas, cx)) else { return true };
+            let target = replicas.uploaded_end(*log).filter(|_| is_guarded(replicas, cx));
+            let Some(target) = target else { return true };
             if let Some(audit) = own.audits.get_mut(log)
                 && (audit.target < target || audit.asked_at.after_ms(LOOK_MS) <= now)
             {

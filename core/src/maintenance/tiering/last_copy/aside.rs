@@ -1,0 +1,206 @@
+//! Removes the records that a replica has set aside, once it has read all their chunks.
+
+use super::REREAD_MS;
+use crate::base::store_status::SET_ASIDE;
+use crate::context::{Context, Stage};
+use crate::maintenance::tiering::Tiering;
+use crate::maintenance::tiering::scrub::{Check, Damage, Finding, Object, Part};
+use crate::metadata::PartitionId;
+use crate::replicas::Replicas;
+use crate::replicas::remote::Purpose;
+use crate::seam::Fact;
+use crate::seam::store::StoreResult;
+use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_log::storage::AsideId;
+use sordini_log::{Mono, Offset};
+use sordini_mutant::mutant;
+
+/// The longest time between two looks at the directories, ms.
+const LOOK_MS: u64 = 500;
+
+/// See the module. One chunk is read at a time.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Asides {
+    audits: BTreeMap<AsideId, Audit>,
+    /// All but the one that is reading, by the time of their next step.
+    queue: BTreeSet<(Mono, AsideId)>,
+    reading: Option<(AsideId, Check)>,
+    /// Those that stay because the manifest does not list some of their records.
+    given_up: BTreeSet<AsideId>,
+    due: Mono,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Audit {
+    /// `None` if its topic is deleted.
+    place: Option<PartitionId>,
+    /// The end of the chunks that were intact.
+    read: Offset,
+    /// The last chunk that was not.
+    failure: Option<(Object, Damage)>,
+}
+
+impl Asides {
+    pub fn deadline(&self, replicas: &Replicas) -> Option<Mono> {
+        (self.reading.is_none() && replicas.storage().aside_count() > 0).then_some(self.due)
+    }
+
+    /// Whether some directory waits for its chunks.
+    pub fn is_waiting(&self, replicas: &Replicas) -> bool {
+        replicas.storage().aside_count() > self.given_up.len()
+    }
+
+    /// Names such a directory, if possible one with a lost chunk.
+    pub fn report(&self, replicas: &Replicas) -> Option<String> {
+        let failure = |id| self.audits.get(&id).and_then(|audit| audit.failure);
+        let all = replicas.storage().asides().filter(|one| !self.given_up.contains(&one.id));
+        let rank =
+            |id| failure(id).map_or(2, |(_, how)| u8::from(matches!(how, Damage::Unreadable)));
+        let aside = all.min_by_key(|one| rank(one.id))?;
+        let more = match replicas.storage().aside_count() - self.given_up.len() {
+            1 => String::new(),
+            all => format!(" (1 of {all})"),
+        };
+        let why = match failure(aside.id) {
+            Some((object, damage)) => format!("; {} is {damage}", object.key()),
+            None => String::new(),
+        };
+        Some(format!(
+            "{SET_ASIDE} in the directory {}{more}, until it has read their chunks{why}. If those \
+             are lost, rescue the records with `sordini import`",
+            aside.name()
+        ))
+    }
+
+    /// End of a turn.
+    pub fn flush(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
+        let now = cx.now();
+        if self.deadline(replicas).is_none_or(|due| now < due) {
+            return;
+        }
+        self.due = now.after_ms(LOOK_MS);
+        // Old metadata lack chunks, and whole topics.
+        if cx.local.stage != Stage::Serving || !replicas.has_current_metadata(cx.peers) {
+            return;
+        }
+        if replicas.storage().aside_count() > self.audits.len() {
+            let places = replicas.metadata.places();
+            for id in replicas.storage().asides().map(|aside| aside.id) {
+                if !self.audits.contains_key(&id) {
+                    let place = places.get(&id.0).copied();
+                    self.audits.insert(id, Audit { place, ..Audit::default() });
+                    self.queue.insert((now, id));
+                }
+            }
+        }
+        self.advance(replicas, cx);
+    }
+
+    fn advance(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
+        let is_current = replicas.has_current_metadata(cx.peers);
+        while is_current
+            && self.reading.is_none()
+            && self.queue.first().is_some_and(|(due, _)| *due <= cx.now())
+            && let Some((_, id)) = self.queue.pop_first()
+        {
+            self.step(replicas, cx, id);
+        }
+    }
+
+    /// Reads a directory's next chunk, removes the directory, or queues it again.
+    fn step(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>, id: AsideId) {
+        let Some(aside) = replicas.storage().aside(id) else {
+            self.queue.insert((cx.now().after_ms(LOOK_MS), id));
+            return;
+        };
+        let audit = self.audits.get_mut(&id).expect("it was queued");
+        let manifest = audit.place.and_then(|place| replicas.metadata.manifest(place));
+        let (Some(place), Some(manifest)) = (audit.place, manifest) else {
+            return self.remove(replicas, id);
+        };
+        let (start, end) = (aside.offsets.start.max(manifest.start), aside.offsets.end);
+        let chunks = |from: Offset| {
+            let all = manifest.chunks_from(from).iter();
+            all.take_while(move |chunk| chunk.name.base.max(from) < end)
+        };
+        let is_listed =
+            || end <= start || end <= manifest.end && chunks(start).all(|chunk| !chunk.is_gap());
+        if self.given_up.contains(&id) && is_listed() {
+            self.given_up.remove(&id);
+            audit.read = Offset(0);
+        }
+        let next = chunks(start.max(audit.read)).find(|chunk| !chunk.is_gap());
+        match mutant!(O55, next, None) {
+            Some(chunk) if cx.local.config.remote.is_enabled => {
+                let check = Check::new(Object::Chunk(place, *chunk), Part::Whole);
+                return self.read(replicas, id, check);
+            }
+            Some(_) => {}
+            None if is_listed() => return self.remove(replicas, id),
+            None if self.given_up.insert(id) => cx.turn.facts.push(Fact::Warning(format!(
+                "tiered storage: the directory {} has records that the store lacks, and stays \
+                 until they expire. Rescue them with `sordini import`, or delete it",
+                aside.name()
+            ))),
+            None => {}
+        }
+        self.postpone(cx, id);
+    }
+
+    fn postpone(&mut self, cx: &Context<'_, '_>, id: AsideId) {
+        let pause_ms = cx.local.config.remote.interval_ms.clamp(REREAD_MS.0, REREAD_MS.1);
+        self.queue.insert((cx.now().after_ms(pause_ms), id));
+    }
+
+    fn read(&mut self, replicas: &mut Replicas, id: AsideId, check: Check) {
+        replicas.store_tasks.submit(check.request(), Purpose::Aside);
+        self.reading = Some((id, check));
+    }
+
+    fn remove(&mut self, replicas: &mut Replicas, id: AsideId) {
+        self.audits.remove(&id);
+        self.given_up.remove(&id);
+        replicas.remove_aside(id);
+    }
+
+    pub fn invariants(&self, pending: &[Purpose]) {
+        let reads = pending.iter().filter(|purpose| matches!(purpose, Purpose::Aside)).count();
+        assert_eq!(reads, usize::from(self.reading.is_some()), "the read for a kept directory");
+        assert_eq!(self.queue.len() + reads, self.audits.len(), "a kept directory is forgotten");
+    }
+}
+
+impl Tiering {
+    /// The read of such a chunk has completed.
+    pub(in crate::maintenance::tiering) fn on_aside_read(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        result: &StoreResult,
+    ) {
+        let own = &mut self.last_copies.asides;
+        let (id, check) = own.reading.take().expect("it waits for its read");
+        let Object::Chunk(_, chunk) = check.object else { unreachable!("only chunks are read") };
+        let audit = own.audits.get_mut(&id).expect("it was reading");
+        match check.judge(result) {
+            Finding::Suspect(again) | Finding::Unknown(again) => own.read(replicas, id, again),
+            Finding::Intact(_) => {
+                // The chunks before a lost one may have been read long ago.
+                audit.read = match audit.failure.take() {
+                    Some((_, Damage::Missing | Damage::Corrupt)) => Offset(0),
+                    _ => chunk.next,
+                };
+                own.queue.insert((Mono(0), id));
+                own.advance(replicas, cx);
+            }
+            Finding::Lost(damage) => {
+                audit.failure = Some((check.object, damage));
+                own.postpone(cx, id);
+                own.due = cx.now().after_ms(REREAD_MS.0);
+                if !matches!(damage, Damage::Unreadable) {
+                    self.report_unreadable(replicas, cx, id.0, chunk.name);
+                }
+            }
+        }
+    }
+}
