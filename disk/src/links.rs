@@ -52,14 +52,13 @@ pub(crate) fn detach(
     os::sync_all(&File::from(dir)).map_err(fail_sync)
 }
 
-/// Syncs a file, and gives it a second name.
+/// Gives a file a second name.
 pub(crate) fn link(files: &Files, from: &FileName, to: &FileName) -> Result<(), DiskError> {
     let open = match files.open(from, Missing::Error) {
         Err(e) if e.kind == DiskErrorKind::NotFound => return Ok(()),
         open => open?,
     };
     let (source, target) = (from.path(), to.path());
-    open.sync().map_err(|errno| files.remember_lost(from, lost("sync", &source, errno)))?;
     let copy = || {
         let len = open.file.metadata().map_err(os::errno)?.len();
         copy_to(files, (&open, len), &files.open_dir(&to.dir())?, &target)

@@ -95,7 +95,9 @@ pub fn run(host: &dyn Host, dirs: &[PathBuf], target: &Target) -> Result<Report>
     let mut source = if is_kept { kept::find(host, dirs)? } else { Source::find(host, dirs)? };
     settings::drop_tiering(&mut source);
     ensure!(!source.topics.is_empty(), "there are no topics in these directories");
-    take(host, source, &Order { sources: dirs, args: target, node: NodeId(1), cuts: None })
+    // Without a coordinator, nothing else would end its open transactions.
+    let cuts = is_kept.then(BTreeMap::new);
+    take(host, source, &Order { sources: dirs, args: target, node: NodeId(1), cuts })
 }
 
 /// Puts everything into a data directory.

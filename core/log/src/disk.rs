@@ -252,8 +252,8 @@ pub enum OpKind {
     /// directory's sync. A file that has another link, or that another operation or a reader still
     /// uses, is unlinked instead. A missing file is no error.
     Recycle { from: FileName, to: FileName },
-    /// Give a file a second name, or else copy it. Its bytes are durable then, and the name with
-    /// its directory's sync. Neither a missing source nor an existing target is an error.
+    /// Give a file a second name, or else copy it. With its directory's sync, that has the bytes
+    /// that were durable. Neither a missing source nor an existing target is an error.
     Link { from: FileName, to: FileName },
     /// Give a directory another name. Durable with the parent's sync. A missing source is no error.
     RenameDir { from: DirName, to: DirName },

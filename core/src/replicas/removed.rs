@@ -57,16 +57,21 @@ impl Replicas {
         local.config.remote.is_enabled || self.metadata.store_owner().is_some()
     }
 
+    /// The number of the cluster's claim on its store, which each move raises.
+    pub(crate) fn claim(&self) -> u64 {
+        self.metadata.store_owner().unwrap_or_default().number
+    }
+
     /// Sets a log's records below `end` aside. Returns whether they can be deleted now.
     pub(crate) fn set_aside(&mut self, log: LogId, end: Offset) -> bool {
-        self.store.storage.set_aside(log, end)
+        self.store.storage.set_aside(log, end, self.claim())
     }
 
     /// The same for all its uploaded records, if a partition cannot wait for their chunks.
     pub(super) fn set_aside_now(&mut self, log: LogId) {
         let is_guarded = self.metadata.feature_level() >= FeatureLevel::CUSTODY;
         if let Some(end) = self.uploaded_end(log).filter(|_| mutant!(O54, is_guarded, false)) {
-            self.store.storage.set_aside_now(log, end);
+            self.store.storage.set_aside_now(log, end, self.claim());
         }
     }
 

@@ -99,7 +99,7 @@ fn own_links_survive(disk: &mut dyn SharedBench) {
     let (dir, other) = (log(disk, "orders-0", 7), log(disk, "orders-1", 8));
     let segment = |dir: &LogDir, base| FileName::Log(dir.clone(), LogFile::Segment(base));
     let [first, missing] = [0, 1].map(|base| Offset(base).into());
-    ok(disk, write(segment(&dir, first), 0, b"01234", false));
+    ok(disk, write(segment(&dir, first), 0, b"01234", true));
     for base in [first, first, missing] {
         ok(disk, OpKind::Link { from: segment(&dir, base), to: segment(&other, base) });
     }

@@ -455,11 +455,20 @@ fn a_replica_that_was_removed_while_it_was_down_keeps_the_records_of_lost_chunks
     assert_eq!(cluster.ok(3, CONSUME, ""), lines(0..250));
 }
 
-#[test]
-fn a_follower_that_cannot_read_its_chunks_sets_its_records_aside() {
-    let dir = scratch();
-    let [store, lost, rescued] = ["store", "lost", "rescued"].map(|name| dir.path().join(name));
-    let keys = [options(&url(&store)), vec![NO_POINTS.into()]].concat();
+fn kept(cluster: &SecuredCluster) -> Option<PathBuf> {
+    let all = fs::read_dir(cluster.dir().join("3")).expect("listed");
+    let mut paths = all.map(|entry| entry.expect("read").path());
+    paths.find(|path| path.to_string_lossy().ends_with(".0-250-kept"))
+}
+
+fn assert_rescued(kept: &Path, data: &Path) {
+    offline(&format!("import {} --data {} --keep-expired", kept.display(), data.display()));
+    assert_eq!(Shell::new(data).ok(CONSUME), lines(0..250));
+}
+
+/// Node 3 returns without tiered storage, after the chunks of 0 to 249 have gone to `lost`.
+fn set_aside_on_node_3(store: &Path, lost: &Path) -> SecuredCluster {
+    let keys = [options(&url(store)), vec![NO_POINTS.into()]].concat();
     let mut cluster = SecuredCluster::found(|_, _| keys.clone());
     cluster.ok(1, &format!("{CREATE} --replicas 3"), "");
     cluster.ok(1, "topic alter history --unset local.retention.ms --set min.insync.replicas=3", "");
@@ -472,20 +481,24 @@ fn a_follower_that_cannot_read_its_chunks_sets_its_records_aside() {
     cluster.ok(1, "topic alter history --set local.retention.ms=1 --set min.insync.replicas=1", "");
     await_offload(|words| cluster.ok(1, words, ""));
     (1..=2).for_each(|id| cluster.stop(id));
-    fs::rename(store.join("topics"), &lost).expect("removed");
+    fs::rename(store.join("topics"), lost).expect("removed");
     cluster.start_all(|_, id| if id == 3 { Vec::new() } else { keys.clone() });
 
-    let data = cluster.dir().join("3");
-    let kept = || {
-        let mut all = fs::read_dir(&data).expect("listed").map(|one| one.expect("read").path());
-        all.find(|path| path.to_string_lossy().ends_with(".0-250-kept"))
-    };
-    until("the node sets them aside", || kept().is_some());
+    until("the node sets them aside", || kept(&cluster).is_some());
     cluster.ok(1, "topic alter history --set min.insync.replicas=3", "");
     until("it replicates again", || {
         partition(&cluster.ok(1, DESCRIBE, ""))["in_sync"].as_array().expect("nodes").len() == 3
     });
     cluster.ok(1, PRODUCE, &records(250..260));
+    cluster
+}
+
+#[test]
+fn a_follower_that_cannot_read_its_chunks_sets_its_records_aside() {
+    let dir = scratch();
+    let [store, lost] = ["store", "lost"].map(|name| dir.path().join(name));
+    let keys = [options(&url(&store)), vec![NO_POINTS.into()]].concat();
+    let mut cluster = set_aside_on_node_3(&store, &lost);
     cluster.kill(3);
     cluster.restart(3, &keys);
     until("it finds the loss", || {
@@ -499,11 +512,28 @@ fn a_follower_that_cannot_read_its_chunks_sets_its_records_aside() {
         text(&preview.stderr).contains("stays in the cluster while it runs")
     });
 
-    let (from, to) = (kept().expect("it stays"), rescued.display());
-    offline(&format!("import {} --data {to} --keep-expired", from.display()));
-    assert_eq!(Shell::new(&rescued).ok(CONSUME), lines(0..250));
+    assert_rescued(&kept(&cluster).expect("it stays"), &dir.path().join("rescued"));
 
     copy(&lost, &store.join("topics"));
-    until("the directory is removed", || kept().is_none());
+    until("the directory is removed", || kept(&cluster).is_none());
     assert_eq!(cluster.ok(3, CONSUME, ""), lines(0..260));
+}
+
+#[test]
+fn a_move_leaves_the_records_that_a_node_has_set_aside() {
+    let dir = scratch();
+    let [old, new] = ["old", "new"].map(|name| dir.path().join(name));
+    let mut cluster = set_aside_on_node_3(&old, &dir.path().join("lost"));
+    (1..=3).for_each(|id| cluster.stop(id));
+    fs::create_dir(&new).expect("created");
+    cluster.start_all(|_, _| options(&url(&new)));
+    until("the move", || {
+        cluster.run(1, "store move --accept-data-loss --yes", "").status.success()
+    });
+    until("the node stops waiting", || {
+        let status = cluster.ok(1, "store status", "");
+        status.matches("ready").count() >= 3 && !status.contains("has set offloaded records aside")
+    });
+    assert!(!cluster.ok(3, CONSUME, "").contains("249"));
+    assert_rescued(&kept(&cluster).expect("it stays"), &dir.path().join("rescued"));
 }

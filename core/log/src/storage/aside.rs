@@ -22,11 +22,13 @@ use std::sync::Arc;
 const JOBS_MAX: usize = 16;
 /// The pause after a failed job, ms.
 const RETRY_MS: u64 = 1000;
+/// A new job is due at once, but after those that the journal waits for.
+const QUEUED: Mono = Mono(1);
 
 /// A log, and the number of one of its directories.
 pub type AsideId = (LogId, u32);
 
-/// A directory with records that were set aside: `PARTITION.LOG.NUMBER.FROM-TO-kept`.
+/// A directory with records that were set aside: `PARTITION.LOG.NUMBER.TAG.FROM-TO-kept`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Aside {
@@ -34,6 +36,8 @@ pub struct Aside {
     pub id: AsideId,
     /// The name of the log's own directory, which may have been shortened.
     pub partition: Arc<str>,
+    /// Opaque, from the owner.
+    pub tag: u64,
     /// Its records. The files may have more, and fewer if a crash has interrupted them.
     pub offsets: Range<Offset>,
 }
@@ -42,16 +46,20 @@ impl Aside {
     /// Its name in the data directory.
     pub fn name(&self) -> String {
         let ((log, number), Range { start, end }) = (self.id, &self.offsets);
-        with_suffix(&self.partition, &format!(".{}.{number}.{start}-{end}-kept", log.0))
+        with_suffix(
+            &self.partition,
+            &format!(".{}.{number}.{}.{start}-{end}-kept", log.0, self.tag),
+        )
     }
 
     /// `None` unless Sordini writes exactly this name.
     pub fn parse(name: &str) -> Option<Aside> {
-        let mut parts = name.strip_suffix("-kept")?.rsplitn(4, '.');
+        let mut parts = name.strip_suffix("-kept")?.rsplitn(5, '.');
         let (from, to) = parts.next()?.split_once('-')?;
+        let tag = parts.next()?.parse().ok()?;
         let (number, log) = (parts.next()?.parse().ok()?, LogId(parts.next()?.parse().ok()?));
         let offsets = Offset(from.parse().ok()?)..Offset(to.parse().ok()?);
-        let aside = Aside { id: (log, number), partition: parts.next()?.into(), offsets };
+        let aside = Aside { id: (log, number), partition: parts.next()?.into(), tag, offsets };
         (aside.name() == name && !aside.offsets.is_empty()).then_some(aside)
     }
 
@@ -68,6 +76,9 @@ impl Aside {
         let written = log.written.min(end);
         for segment in log.segments.iter().filter(|s| s.base.max(start) < s.next.min(written)) {
             let from = log.file(LogFile::Segment(segment.name()));
+            if log.file_synced < segment.next.min(written) {
+                ops.push(OpKind::Sync { file: from.clone() });
+            }
             ops.push(OpKind::Link { from, to: file(segment.base) });
         }
         let unwritten = log.cache.from(log.written.max(start)).take_while(|batch| batch.base < end);
@@ -116,8 +127,9 @@ impl Asides {
     }
 
     pub fn deadline(&self) -> Option<Mono> {
-        let has_room = self.jobs.len() - self.queue.len() < JOBS_MAX || !self.blocking.is_empty();
-        self.queue.first().map(|(due, _)| *due).filter(|_| has_room)
+        let (due, id) = self.queue.first()?;
+        (self.jobs.len() - self.queue.len() < JOBS_MAX || self.blocking.contains(id))
+            .then_some(*due)
     }
 
     /// Whether a job may still need a log's files.
@@ -132,7 +144,7 @@ impl Asides {
             let job = self.jobs.get_mut(&id).expect("it was queued");
             (job.left, job.has_failed) = (job.ops.len(), false);
             out.extend(job.ops.iter().map(|kind| {
-                let syncs = matches!(kind, OpKind::Write { .. } | OpKind::SyncDir { .. });
+                let syncs = kind.syncs_beside().is_some() || matches!(kind, OpKind::SyncDir { .. });
                 DiskOp { kind: kind.clone(), done: Done::Aside { log: id.0, number: id.1, syncs } }
             }));
         }
@@ -140,24 +152,29 @@ impl Asides {
 
     fn begin(&mut self, id: AsideId, job: Job) {
         self.jobs.insert(id, job);
-        self.queue.insert((Mono(0), id));
+        self.queue.insert((QUEUED, id));
     }
 }
 
 impl Storage {
     /// Sets the records below `end` aside, and returns whether that is durable. Until then, the
     /// caller repeats it and deletes none of them.
-    pub fn set_aside(&mut self, log: LogId, end: Offset) -> bool {
+    pub fn set_aside(&mut self, log: LogId, end: Offset, tag: u64) -> bool {
         if self.asides.is_pending(log) {
             return false;
         }
-        self.aside_of(log, end).is_none_or(|id| !self.asides.jobs.contains_key(&id))
+        self.aside_of(log, end, tag).is_none_or(|id| !self.asides.jobs.contains_key(&id))
     }
 
     /// The same for a caller that deletes them at once. The whole journal waits meanwhile.
-    pub fn set_aside_now(&mut self, log: LogId, end: Offset) {
-        if let Some(id) = self.aside_of(log, end).filter(|id| self.asides.jobs.contains_key(id)) {
+    pub fn set_aside_now(&mut self, log: LogId, end: Offset, tag: u64) {
+        if let Some(id) =
+            self.aside_of(log, end, tag).filter(|id| self.asides.jobs.contains_key(id))
+        {
             self.asides.blocking.insert(id);
+            if self.asides.queue.remove(&(QUEUED, id)) {
+                self.asides.queue.insert((Mono(0), id));
+            }
             self.journal.is_held = true;
         }
     }
@@ -187,7 +204,7 @@ impl Storage {
     }
 
     /// Finds or begins a directory with a log's records below `end`, if it has any.
-    fn aside_of(&mut self, id: LogId, end: Offset) -> Option<AsideId> {
+    fn aside_of(&mut self, id: LogId, end: Offset, tag: u64) -> Option<AsideId> {
         let log = self.log(id);
         let (offsets, state) = (log.start..end.min(log.end), Some((log.cut, log.round)));
         if offsets.is_empty() {
@@ -199,7 +216,7 @@ impl Storage {
             return Some(*id);
         }
         let (id, partition) = ((id, self.asides.next_number), log.dir.name.clone());
-        let aside = Aside { id, partition, offsets };
+        let aside = Aside { id, partition, tag, offsets };
         let ops = aside.creation(log);
         self.asides.next_number = id.1.wrapping_add(1);
         self.asides.begin(id, Job { ops, ..Job::default() });
@@ -264,10 +281,11 @@ mod tests {
         let aside = |partition: &str| Aside {
             id: (LogId(17), 2),
             partition: partition.into(),
+            tag: 1,
             offsets: Offset(5)..Offset(900),
         };
-        assert_eq!(aside("a.b-0").name(), "a.b-0.17.2.5-900-kept");
-        assert_eq!(Aside::parse("a.b-0.17.2.5-900-kept"), Some(aside("a.b-0")));
+        assert_eq!(aside("a.b-0").name(), "a.b-0.17.2.1.5-900-kept");
+        assert_eq!(Aside::parse("a.b-0.17.2.1.5-900-kept"), Some(aside("a.b-0")));
         let long = aside(&format!("{}-0", "t".repeat(249))).name();
         assert_eq!(
             Aside::parse(&long).map(|one| (one.id, one.name())),
@@ -275,7 +293,7 @@ mod tests {
         );
         assert_eq!(aside(&"t".repeat(255)).name().len(), NAME_MAX);
         for other in
-            ["a-0.17.2.5-900-kept-0", "a-0.17.02.5-900-kept", "a-0.17.2.9-5-kept", "a-kept"]
+            ["a-0.17.2.1.5-900-kept-0", "a-0.17.02.1.5-900-kept", "a-0.17.2.1.9-5-kept", "a-kept"]
         {
             assert_eq!(Aside::parse(other), None, "{other}");
         }

@@ -2,11 +2,12 @@
 
 use super::*;
 
-const KEPT: &str = "orders-0.1.1.0-361-kept";
+const KEPT: &str = "orders-0.1.1.7.0-361-kept";
 
 /// Its last batch is only in the journal.
 fn partly_written() -> (Rig, LogId) {
     let (mut rig, log) = half_cold();
+    rig.wait(1);
     rig.append(log, 1, 100);
     rig.run();
     assert!(rig.storage.log(log).written < Offset(361));
@@ -35,7 +36,7 @@ fn no_power_loss_takes_records_that_are_deleted_at_once() {
     for steps in 0..80 {
         let mut rig = start.clone();
         rig.fuel = rig.done + steps;
-        rig.storage.set_aside_now(log, Offset(361));
+        rig.storage.set_aside_now(log, Offset(361), 7);
         rig.storage.restart(log, Offset(0), Epoch(0), &Bytes::new());
         rig.run();
         rig.disk.lose_power();
@@ -54,13 +55,13 @@ fn no_power_loss_takes_records_that_are_deleted_at_once() {
 fn a_full_disk_delays_it_and_only_the_owner_removes_it() {
     let (mut rig, log) = partly_written();
     rig.disk.full = true;
-    assert!(!rig.storage.set_aside(log, Offset(361)));
+    assert!(!rig.storage.set_aside(log, Offset(361), 7));
     rig.run();
     rig.wait(1000);
-    assert!(!rig.storage.set_aside(log, Offset(361)));
+    assert!(!rig.storage.set_aside(log, Offset(361), 7));
     rig.disk.full = false;
     rig.wait(1000);
-    assert!(rig.storage.set_aside(log, Offset(361)) && rig.storage.set_aside(log, Offset(9)));
+    assert!(rig.storage.set_aside(log, Offset(361), 7) && rig.storage.set_aside(log, Offset(9), 7));
     rig.storage.delete(log);
     rig.run();
 
@@ -68,19 +69,19 @@ fn a_full_disk_delays_it_and_only_the_owner_removes_it() {
     assert_eq!(Vec::from_iter(again.storage.asides().map(Aside::name)), [KEPT]);
     assert_eq!(kept_end(&mut again.disk), 361);
     again.storage.remove_aside((log, 1));
-    again.run();
+    again.wait(1);
     assert!(!again.disk.list("").iter().any(|name| name.starts_with("orders")));
 }
 
 #[test]
 fn a_directory_of_an_earlier_process_may_be_incomplete() {
     let (mut rig, log) = partly_written();
-    rig.storage.set_aside(log, Offset(361));
+    rig.storage.set_aside(log, Offset(361), 7);
     rig.fuel = rig.done + 2;
     rig.run();
     let mut again = Rig::booted(rig.disk);
-    assert!(!again.storage.set_aside(log, Offset(361)));
-    again.run();
-    assert!(again.storage.set_aside(log, Offset(361)));
+    assert!(!again.storage.set_aside(log, Offset(361), 7));
+    again.wait(1);
+    assert!(again.storage.set_aside(log, Offset(361), 7));
     assert_eq!(again.storage.aside_count(), 2);
 }

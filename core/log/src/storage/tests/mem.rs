@@ -191,7 +191,6 @@ impl Mem {
             }
             OpKind::Link { from, to } => {
                 if let Some(node) = self.find(&from.path()) {
-                    self.sync(&from.path())?;
                     let (dir, name) = self.parent(&to.path())?;
                     self.names(dir).insert(name, node);
                 }

@@ -14,6 +14,7 @@ use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::storage::AsideId;
 use sordini_log::{Mono, Offset};
 use sordini_mutant::mutant;
+use std::cmp::Reverse;
 
 /// The longest time between two looks at the directories, ms.
 const LOOK_MS: u64 = 500;
@@ -28,6 +29,7 @@ pub(super) struct Asides {
     /// Those that stay because the manifest does not list some of their records.
     given_up: BTreeSet<AsideId>,
     due: Mono,
+    lacks_store: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -56,13 +58,15 @@ impl Asides {
         let all = replicas.storage().asides().filter(|one| !self.given_up.contains(&one.id));
         let rank =
             |id| failure(id).map_or(2, |(_, how)| u8::from(matches!(how, Damage::Unreadable)));
-        let aside = all.min_by_key(|one| rank(one.id))?;
+        // A crash may have left an earlier one incomplete.
+        let aside = all.min_by_key(|one| (rank(one.id), Reverse(one.id.1)))?;
         let more = match replicas.storage().aside_count() - self.given_up.len() {
             1 => String::new(),
             all => format!(" (1 of {all})"),
         };
         let why = match failure(aside.id) {
             Some((object, damage)) => format!("; {} is {damage}", object.key()),
+            None if self.lacks_store => "; that needs tiered storage on this node".into(),
             None => String::new(),
         };
         Some(format!(
@@ -78,7 +82,7 @@ impl Asides {
         if self.deadline(replicas).is_none_or(|due| now < due) {
             return;
         }
-        self.due = now.after_ms(LOOK_MS);
+        (self.due, self.lacks_store) = (now.after_ms(LOOK_MS), !cx.local.config.remote.is_enabled);
         // Old metadata lack chunks, and whole topics.
         if cx.local.stage != Stage::Serving || !replicas.has_current_metadata(cx.peers) {
             return;
@@ -123,23 +127,25 @@ impl Asides {
             let all = manifest.chunks_from(from).iter();
             all.take_while(move |chunk| chunk.name.base.max(from) < end)
         };
-        let is_listed =
-            || end <= start || end <= manifest.end && chunks(start).all(|chunk| !chunk.is_gap());
+        // A move gives up the first chunks by raising the start, which then proves no expiry.
+        let has_moved = aside.tag < replicas.claim() && aside.offsets.start < manifest.start;
+        let is_whole = || end <= manifest.end && chunks(start).all(|chunk| !chunk.is_gap());
+        let is_listed = || !has_moved && (end <= start || is_whole());
         if self.given_up.contains(&id) && is_listed() {
             self.given_up.remove(&id);
             audit.read = Offset(0);
         }
         let next = chunks(start.max(audit.read)).find(|chunk| !chunk.is_gap());
         match mutant!(O55, next, None) {
-            Some(chunk) if cx.local.config.remote.is_enabled => {
+            Some(chunk) if !self.lacks_store => {
                 let check = Check::new(Object::Chunk(place, *chunk), Part::Whole);
                 return self.read(replicas, id, check);
             }
             Some(_) => {}
             None if is_listed() => return self.remove(replicas, id),
             None if self.given_up.insert(id) => cx.turn.facts.push(Fact::Warning(format!(
-                "tiered storage: the directory {} has records that the store lacks, and stays \
-                 until they expire. Rescue them with `sordini import`, or delete it",
+                "tiered storage: the directory {} has records that the store may lack. Rescue \
+                 them with `sordini import`, and delete it while this node is stopped",
                 aside.name()
             ))),
             None => {}
