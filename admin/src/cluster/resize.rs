@@ -220,14 +220,20 @@ pub fn decommission(args: &DecommissionArgs) -> Result<()> {
     watch::until_removed(&mut cluster, timeout, node, &moves)?;
     end_throttle(&mut cluster, timeout, &args.moves)?;
     // A new controller has to find the losses again, so their absence now proves nothing.
-    let has_losses = if had_losses { Some(true) } else { last_copy::has_lost_chunks(&mut cluster) };
+    let has_losses = match had_losses {
+        Some(false) => last_copy::has_lost_chunks(&mut cluster),
+        other => other,
+    };
     let advice = match has_losses {
         Some(true) => {
-            "keep its data directory, for `sordini restore --local-only`, until the lost chunks \
-             are back or given up"
+            "keep its data directory while `sordini store status` shows lost chunks. `sordini restore \
+             --local-only` reads its replicas, and `sordini import` its -kept directories"
         }
         Some(false) => "its data directory can be deleted",
-        None => "its data directory can be deleted unless `sordini store status` shows lost chunks",
+        None => {
+            "its data directory can be deleted unless it has -kept directories, or `sordini store \
+             status` shows lost chunks or an outage"
+        }
     };
     remark(args.moves.json, &format!("node {id} has left the cluster; {advice}\n"))
 }

@@ -3,10 +3,13 @@
 use super::survey;
 use crate::output::warn;
 use sordini_client::Cluster;
-use sordini_core::base::store_status::{FindingKind, KEEPS_RECORDS, SET_ASIDE, StoreStatus};
+use sordini_core::base::store_status::{
+    FindingKind, KEEPS_RECORDS, SET_ASIDE, StoreState, StoreStatus,
+};
 
 /// Warns if a node that is to leave may have the records of lost chunks, and returns whether.
-pub fn warn_of_leaving(cluster: &mut Cluster, node: i32) -> bool {
+/// `None` if it does not respond, and may have set records aside.
+pub fn warn_of_leaving(cluster: &mut Cluster, node: i32) -> Option<bool> {
     let statuses = statuses(cluster);
     let keeps = keeping(&statuses).any(|one| one == node);
     let is_silent = statuses.iter().all(|status| status.node != node);
@@ -20,16 +23,19 @@ pub fn warn_of_leaving(cluster: &mut Cluster, node: i32) -> bool {
             "node {node} does not respond, and {KEEPS_RECORDS}: see `sordini store status`"
         ));
     }
-    keeps || lacks_chunks(&statuses)
+    let may_have = keeps || lacks_chunks(&statuses);
+    let is_tiered = statuses.iter().any(|status| status.has_tiered_topics);
+    (may_have || !is_silent || !is_tiered).then_some(may_have)
 }
 
-/// Whether a node reports a lost chunk. `None` if the controller, which knows, could not be asked.
+/// Whether a node reports a lost chunk. `None` if the controller could not be asked, or cannot
+/// reach the store.
 pub fn has_lost_chunks(cluster: &mut Cluster) -> Option<bool> {
     let survey = survey::take(cluster).ok()?;
     let is_lacking = lacks_chunks(&survey.statuses);
     // An older release reports nothing, and is no failure.
-    let is_known =
-        survey.controller().is_some() || survey.statuses.is_empty() && survey.failures.is_empty();
+    let is_known = survey.controller().is_some_and(|one| one.state != StoreState::Unreachable)
+        || survey.statuses.is_empty() && survey.failures.is_empty();
     (is_lacking || is_known).then_some(is_lacking)
 }
 

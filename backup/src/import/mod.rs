@@ -9,7 +9,7 @@
 pub(crate) mod batches;
 pub(crate) mod groups;
 pub(crate) mod kafka;
-mod kept;
+pub(crate) mod kept;
 pub(crate) mod log;
 pub(crate) mod metadata;
 pub(crate) mod replicas;

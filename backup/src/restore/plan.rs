@@ -98,6 +98,7 @@ impl Plan {
         let is_clustered = matches!(origin, Origin::Nodes | Origin::Bucket(_))
             || !found.metadata.nodes().is_empty();
         let lost = std::mem::take(&mut found.lost);
+        found.source.notes.extend(crate::import::kept::note(host.disk(), dirs));
         let store = found.source.store.as_ref();
         let mut advice = Vec::from_iter(store.map(|store| history::advice(store.access).into()));
         let mut source = super::source(host, found, is_clustered, &mut advice)?;

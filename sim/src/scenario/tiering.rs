@@ -110,6 +110,11 @@ fn last_copies(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
             let when = format!("{}ms", at + 950);
             draft.faults.push(outage.and(keys!(when = when, mend = "6500ms")));
             set!(draft.head, span = "10s");
+            // The others must offload records that the follower has.
+            for load in draft.loads.iter_mut().filter(|load| load.contains_key("local")) {
+                set!(load, local = "nothing", segment = 1024, rate = "50/s");
+            }
+            draft.load("produce", keys!(rate = "20/s", backoff = "20ms"));
             if at.is_multiple_of(5) && shape.allows("power_loss") {
                 let loss = keys!(kind = "power_loss", on = ASIDE, when = "2s..9s", mend = "50ms");
                 draft.faults.push(loss);

@@ -462,7 +462,7 @@ fn kept(cluster: &SecuredCluster) -> Option<PathBuf> {
 }
 
 fn assert_rescued(kept: &Path, data: &Path) {
-    offline(&format!("import {} --data {} --keep-expired", kept.display(), data.display()));
+    offline(&format!("import {} --data {}", kept.display(), data.display()));
     assert_eq!(Shell::new(data).ok(CONSUME), lines(0..250));
 }
 

@@ -411,6 +411,11 @@ impl Check<'_> {
             }
             if LogDir::parse_deleted(&entry.name).is_some() {
                 self.remark(&entry.name, "a deleted log; the next start removes it");
+            } else if super::Aside::parse(&entry.name).is_some() {
+                self.remark(
+                    &entry.name,
+                    "records that were set aside; only `sordini import` reads them",
+                );
             } else if let Ok(text) = self.tree.read(&format!("{}/partition.metadata", entry.name)) {
                 let whose =
                     directory_owner::log_id(&text).map_or("no log".into(), |log| log.to_string());

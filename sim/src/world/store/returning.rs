@@ -175,12 +175,7 @@ impl World {
                     || known.contains(key) && self.is_reported(key, at)
             };
             let could_know = (is_listed || is_ahead && must_wait) && !self.is_keyless(id);
-            // Only the footers of all chunks are read, so damage within one may go unnoticed.
-            let must_set_aside = || {
-                (is_listed || is_ahead)
-                    && (self.store.stored(key).is_none() || !can_wait)
-                    && !self.is_set_aside(*log, &deleted)
-            };
+            let must_set_aside = || (is_listed || is_ahead) && !self.is_set_aside(*log, &deleted);
             (!deleted.is_empty() && (could_know && can_wait && must_keep() || must_set_aside()))
                 .then(|| format!("node {id} deleted {deleted:?} of {log}, although {key} is lost"))
         };

@@ -3,8 +3,8 @@
 use super::REREAD_MS;
 use crate::base::store_status::SET_ASIDE;
 use crate::context::{Context, Stage};
-use crate::maintenance::tiering::Tiering;
 use crate::maintenance::tiering::scrub::{Check, Damage, Finding, Object, Part};
+use crate::maintenance::tiering::{Tiering, Warning};
 use crate::metadata::PartitionId;
 use crate::replicas::Replicas;
 use crate::replicas::remote::Purpose;
@@ -30,6 +30,7 @@ pub(super) struct Asides {
     given_up: BTreeSet<AsideId>,
     due: Mono,
     lacks_store: bool,
+    warning: Warning,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -95,6 +96,9 @@ impl Asides {
                     self.audits.insert(id, Audit { place, ..Audit::default() });
                     self.queue.insert((now, id));
                 }
+            }
+            if let Some(what) = self.report(replicas) {
+                self.warning.report(cx.turn, &format!("this node {what}"));
             }
         }
         self.advance(replicas, cx);

@@ -50,6 +50,8 @@ pub(crate) struct LastCopies {
     waiting: BTreeSet<LogId>,
     /// When any footer was last read.
     progress_at: Mono,
+    /// When any whole chunk was last intact.
+    whole_read_at: Mono,
     /// When a lost chunk was last read.
     reread_at: Mono,
     /// When a lost chunk was last found to be back. The others probably are too.
@@ -79,8 +81,6 @@ struct Audit {
     /// When it began to wait for its next footer, and when it had first read all of them.
     since: Mono,
     whole_since: Option<Mono>,
-    /// Whether its last read has failed.
-    has_failed: bool,
     /// When it last ignored a message.
     asked_at: Mono,
     /// What it has found itself, and what the controller has last reported.
@@ -279,7 +279,10 @@ impl LastCopies {
         }
         // Neither a pause nor the join may use up the wait.
         let since = since.max(self.contacts.resumed_at).max(self.joined_at.unwrap_or(since));
-        let is_read = audit.loss.is_none() && audit.target <= audit.footers && !audit.has_failed;
+        // Records that are set aside take their space while the replica catches up.
+        let is_short = cx.turn.now.disk_free < cx.local.config.disk_bytes.unwrap_or(0) / 2;
+        let since = if is_short { since.max(self.whole_read_at) } else { since };
+        let is_read = !is_pending && audit.loss.is_none();
         audit.loss.is_some() && has_store
             || is_pending && now < since.after_ms(wait_ms)
             || mutant!(O54, !is_read, false) && !replicas.set_aside(log, audit.target)
@@ -337,10 +340,7 @@ impl LastCopies {
         let (check, now) = (self.reading.remove(&log).expect("it waits for its read"), cx.now());
         let audit = self.audits.get_mut(&log)?;
         let Object::Chunk(_, chunk) = check.object else { unreachable!("only chunks are read") };
-        let finding = check.judge(result);
-        audit.has_failed =
-            !matches!(finding, Finding::Intact(_)) && is_needed(replicas, log, check);
-        match (finding, &mut audit.loss) {
+        match (check.judge(result), &mut audit.loss) {
             _ if !is_needed(replicas, log, check) => {}
             (_, Some(Loss { check: failed, .. }))
                 if (failed.object, failed.part) != (check.object, check.part) => {}
@@ -358,7 +358,9 @@ impl LastCopies {
                 self.read(replicas, log, again);
                 return None;
             }
-            (Finding::Intact(_), None) if check.part == Part::Whole => audit.whole = chunk.next,
+            (Finding::Intact(_), None) if check.part == Part::Whole => {
+                (audit.whole, self.whole_read_at) = (chunk.next, now);
+            }
             (Finding::Intact(_), None) => {
                 (audit.footers, audit.since, self.progress_at) = (chunk.next, now, now);
             }
