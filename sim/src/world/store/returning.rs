@@ -156,7 +156,9 @@ impl World {
         let deleted = |(key, (log, chunk)): (&String, &(LogId, Range<u64>))| {
             let (was, had) = before.get(log)?;
             let (kept_from, can_wait) = match logs.get(log) {
-                Some((is, has)) if is == was || is.is_none() => (has.start, true),
+                Some((is, has)) if is == was || is.is_none() => {
+                    (has.start, !self.is_sole_voter_on(id, *log))
+                }
                 _ if self.had_last_copy(id, *log, &overlap(chunk, had)) => {
                     (u64::MAX, !self.is_voter_on(id, *log))
                 }
@@ -260,6 +262,12 @@ impl World {
         let mut others = self.nodes.iter().filter_map(|node| self.replica_on(node.id, log));
         self.nodes[id as usize].shard.node().storage().contains(log)
             && others.all(|other| overlap(lost, &offsets(other)) != *lost)
+    }
+
+    /// As after an unclean election.
+    fn is_sole_voter_on(&self, id: u32, log: LogId) -> bool {
+        let replica = self.replica_on(id, log).map(|own| &own.replicated.replica);
+        replica.is_some_and(|own| own.hard().configuration.voters == [own.me()])
     }
 
     /// A new voter is needed at once.
