@@ -226,8 +226,8 @@ pub fn decommission(args: &DecommissionArgs) -> Result<()> {
     };
     let advice = match has_losses {
         Some(true) => {
-            "keep its data directory while `sordini store status` shows lost chunks. `sordini restore \
-             --local-only` reads its replicas, and `sordini import` its -kept directories"
+            "keep its data directory while `sordini store status` shows lost chunks. `sordini \
+             restore --local-only` reads its replicas, and `sordini import` its -kept directories"
         }
         Some(false) => "its data directory can be deleted",
         None => {

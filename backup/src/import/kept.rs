@@ -55,16 +55,17 @@ pub fn find(host: &dyn Host, dirs: &[PathBuf]) -> Result<Source> {
         topic.settings.insert("retention.ms".into(), "-1".into());
         ensure!(
             source.logs.insert((name.clone(), index), log).is_none(),
-            "two directories have records of {name}-{index}: import each on its own. {AFTER_A_CRASH}"
+            "two directories have records of {name}-{index}: import each on its own. \
+             {AFTER_A_CRASH}"
         );
     }
     for (name, topic) in &source.topics {
         (0..topic.partitions).for_each(|i| _ = source.logs.entry((name.clone(), i)).or_default());
     }
     source.notes.push(
-        "topics have the default configs, and retention.ms=-1. A replica that was away may end with \
-         records that were never committed, and a transaction that is aborted here because it is \
-         open may have been committed later"
+        "topics have the default configs, and retention.ms=-1. A replica that was away may end \
+         with records that were never committed, and a transaction that is aborted here because it \
+         is open may have been committed later"
             .into(),
     );
     Ok(source)
