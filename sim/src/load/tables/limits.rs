@@ -96,7 +96,8 @@ impl Limits {
         let (ledger, client) = (&*ctx.ledger, ctx.client);
         let (known, none) = (&ledger.table_deletions[topic], Keys::new());
         let keys = ledger.table_keys.get(&(topic.to_owned(), client)).unwrap_or(&none);
-        let values = keys.values().flatten().flatten();
+        // A value in doubt may have been aborted or replaced, and compacted away before its time.
+        let values = keys.values().filter(|all| all.len() == 1).flatten().flatten();
         let mut written = values.filter_map(|number| known.values.get(&(client, *number)));
         let is_early = |(offset, sent): &&(i64, u64)| {
             (known.requested.max(known.oversized_below)..start).contains(offset)

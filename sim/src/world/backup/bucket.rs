@@ -169,10 +169,10 @@ impl Trial<'_> {
             let mut end = since + PATIENCE;
             while !world.has_cut_since(since) {
                 if world.now > end {
-                    if !world.add_requested_space()? {
+                    if !world.add_requested_space()? && !world.put_back_kept_chunks() {
                         return Err(failure("no recovery point is taken"));
                     }
-                    world.ledger.tolerates("a wait until a full disk is enlarged", true);
+                    world.ledger.tolerates("a wait for space, or for a lost chunk", true);
                     end = world.now + PATIENCE;
                 }
                 world.pause(20 * MS)?;
