@@ -1,8 +1,9 @@
 //! Replication under congestion: no duplicates behind a long queue, and no lost Append while the
 //! follower's journal is full for a moment.
 //!
-//! A leader repeats an Append that is not acknowledged in time. On a slow link the repetitions would
-//! take all bandwidth, and a follower that dropped one would idle until the next.
+//! A leader repeats an Append that is not acknowledged in time, and a replica its request for a
+//! repair. On a slow link the repetitions would take all bandwidth, and a follower that dropped an
+//! Append would idle until the next.
 
 use super::events::Inbound;
 use super::store::Store;
@@ -19,8 +20,9 @@ const DEFERRED_MAX: usize = 8;
 /// What this node remembers of congested links and of its own full journal.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Congestion {
-    /// The first offset of the last Append on a congested link, and the tick in which it left.
-    queued: BTreeMap<(LogId, ReplicaId), (u64, u64)>,
+    /// The first offset of the last Append (false) or repair response (true) on a congested link,
+    /// and the tick in which it left.
+    queued: BTreeMap<(LogId, ReplicaId, bool), (u64, u64)>,
     deferred: BTreeMap<LogId, Inbound>,
 }
 
@@ -32,17 +34,17 @@ impl Congestion {
         peers: &Peers,
         now: u64,
         (log, to): (LogId, ReplicaId),
-        span: Span,
+        (span, is_repair): (Span, bool),
     ) -> bool {
         let delay = peers.records_delay(to.node);
         if delay <= CONGESTED_TICKS {
             return false;
         }
         let is_same = |(from, at): &(u64, u64)| *from == span.from && now - at < delay.into();
-        if self.queued.get(&(log, to)).is_some_and(is_same) {
+        if self.queued.get(&(log, to, is_repair)).is_some_and(is_same) {
             return true;
         }
-        self.queued.insert((log, to), (span.from, now));
+        self.queued.insert((log, to, is_repair), (span.from, now));
         false
     }
 
@@ -55,7 +57,7 @@ impl Congestion {
 
     /// Forgets links that have recovered, and the Appends that still wait.
     pub fn tick(&mut self, peers: &Peers) {
-        self.queued.retain(|(_, to), _| peers.records_delay(to.node) > CONGESTED_TICKS);
+        self.queued.retain(|(_, to, _), _| peers.records_delay(to.node) > CONGESTED_TICKS);
         self.deferred.clear();
     }
 

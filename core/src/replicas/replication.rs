@@ -306,8 +306,9 @@ impl Replicas {
         if let Some(mut span) = span_of(&message.body).filter(|span| span.from < span.to) {
             let Replicas { congestion, throttle, partitions, metadata, .. } = self;
             let (flow, now) = ((log, to), self.health.ticks());
+            let is_repair = !matches!(message.body, Body::Append(_));
             let allowed = match message.body {
-                Body::Append(_) if congestion.is_queued(peers, now, flow, span) => None,
+                _ if congestion.is_queued(peers, now, flow, (span, is_repair)) => None,
                 Body::Append(_) => throttle.allowance(
                     partitions,
                     metadata,
