@@ -8,9 +8,10 @@ use sordini_core::base::store_status::{
 };
 
 /// Warns if a node that is to leave may have the records of lost chunks, and returns whether.
-/// `None` if it does not respond, and may have set records aside.
+/// `None` if the survey fails, or the node does not respond and may have set records aside.
 pub fn warn_of_leaving(cluster: &mut Cluster, node: i32) -> Option<bool> {
-    let statuses = statuses(cluster);
+    // The command may need less access than the survey.
+    let statuses = survey::take(cluster).ok()?.statuses;
     let keeps = keeping(&statuses).any(|one| one == node);
     let is_silent = statuses.iter().all(|status| status.node != node);
     if keeps {
@@ -42,11 +43,6 @@ pub fn has_lost_chunks(cluster: &mut Cluster) -> Option<bool> {
 fn lacks_chunks(statuses: &[StoreStatus]) -> bool {
     let mut findings = statuses.iter().flat_map(|status| &status.findings);
     findings.any(|finding| finding.kind == FindingKind::LostChunk)
-}
-
-/// The command may need less access than the survey.
-fn statuses(cluster: &mut Cluster) -> Vec<StoreStatus> {
-    survey::take(cluster).map(|survey| survey.statuses).unwrap_or_default()
 }
 
 fn keeping(statuses: &[StoreStatus]) -> impl Iterator<Item = i32> {
