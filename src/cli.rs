@@ -398,7 +398,8 @@ const CHECK_EXAMPLES: &str = "\
 Examples:
   sordini check /var/lib/sordini
 
-Reads every file and changes nothing. DAMAGE (exit code 1) means that records are lost or that the
+Reads every file, except those in -kept directories, and changes nothing.
+DAMAGE (exit code 1) means that records are lost or that the
 broker would not start; the next start repairs what is listed as a remark.";
 
 const BACKUP_EXAMPLES: &str = "\
