@@ -29,15 +29,19 @@ pub fn warn_of_leaving(cluster: &mut Cluster, node: i32) -> Option<bool> {
     (may_have || !is_silent || !is_tiered).then_some(may_have)
 }
 
-/// Whether a node reports a lost chunk. `None` if the controller could not be asked, or cannot
-/// reach the store.
+/// Whether a node reports a lost chunk. `None` if the controller could not be asked, or is in no
+/// state to find one.
 pub fn has_lost_chunks(cluster: &mut Cluster) -> Option<bool> {
     let survey = survey::take(cluster).ok()?;
     let is_lacking = lacks_chunks(&survey.statuses);
     // An older release reports nothing, and is no failure.
-    let is_known = survey.controller().is_some_and(|one| one.state != StoreState::Unreachable)
+    let is_known = survey.controller().is_some_and(would_find_losses)
         || survey.statuses.is_empty() && survey.failures.is_empty();
     (is_lacking || is_known).then_some(is_lacking)
+}
+
+fn would_find_losses(controller: &StoreStatus) -> bool {
+    controller.state == StoreState::Ready || !controller.has_tiered_topics
 }
 
 fn lacks_chunks(statuses: &[StoreStatus]) -> bool {
@@ -52,4 +56,20 @@ fn keeping(statuses: &[StoreStatus]) -> impl Iterator<Item = i32> {
 /// Whether a node keeps offloaded records, in a replica or set aside.
 pub(super) fn keeps_records(status: &StoreStatus) -> bool {
     [KEEPS_RECORDS, SET_ASIDE].iter().any(|words| status.detail.contains(words))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_controller_that_uses_the_store_vouches_for_its_chunks() {
+        for state in StoreState::ALL {
+            let mut controller = StoreStatus::default();
+            controller.state = state;
+            assert!(would_find_losses(&controller), "{state:?} without chunks");
+            controller.has_tiered_topics = true;
+            assert_eq!(would_find_losses(&controller), state == StoreState::Ready, "{state:?}");
+        }
+    }
 }
