@@ -398,9 +398,9 @@ const CHECK_EXAMPLES: &str = "\
 Examples:
   sordini check /var/lib/sordini
 
-Reads every file, except those in -kept directories, and changes nothing.
-DAMAGE (exit code 1) means that records are lost or that the
-broker would not start; the next start repairs what is listed as a remark.";
+Reads every file and changes nothing. A -kept directory only gets a remark.
+DAMAGE (exit code 1) means that records are lost or that the broker would
+not start. The next start repairs what the other remarks list.";
 
 const BACKUP_EXAMPLES: &str = "\
 Examples:
