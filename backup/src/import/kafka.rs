@@ -99,6 +99,32 @@ pub struct KafkaLog {
     /// The aborted transactions that begin there and end in the segments: by producer, their first
     /// offset.
     pub tiered_aborts: Vec<(i64, u64)>,
+    /// The committed ones that may do so.
+    pub tiered_commits: TieredCommits,
+}
+
+/// The committed transactions that were open at the end of a partition's chunks.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TieredCommits {
+    /// Where the chunks ended before the manifest was cut back to the segments.
+    pub at: u64,
+    /// Each producer's epoch.
+    pub epochs: BTreeMap<i64, i16>,
+}
+
+impl TieredCommits {
+    /// Those of an uncut manifest.
+    pub fn of(manifest: &Manifest) -> TieredCommits {
+        let commits = manifest.markers.iter().filter(|m| !m.is_aborted && !m.is_open);
+        let epochs = commits.map(|m| (m.producer_id, m.producer_epoch)).collect();
+        TieredCommits { at: manifest.end.0, epochs }
+    }
+
+    /// Takes those that are open where data first goes missing. Before `at`, that is not known.
+    pub fn take_at(&mut self, offset: u64) -> BTreeMap<i64, i16> {
+        let epochs = std::mem::take(&mut self.epochs);
+        if offset >= self.at { epochs } else { BTreeMap::new() }
+    }
 }
 
 /// A topic's name and a partition's index.

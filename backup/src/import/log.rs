@@ -3,7 +3,7 @@
 //! offset, which no checksum covers, is noticed.
 
 use super::groups::{Commits, Ends};
-use super::kafka::KafkaLog;
+use super::kafka::{KafkaLog, TieredCommits};
 use super::tiered::FirstMarkers;
 use super::{batches, replicas};
 use crate::bucket::chunks;
@@ -122,6 +122,10 @@ struct Move<'a> {
     /// their epochs then.
     doubtful: BTreeMap<i64, i16>,
     doubted: Vec<(i64, u64)>,
+    /// The committed transactions that may have begun in the chunks, and have had no marker yet.
+    /// Consumers see their tiered records, so an abort marker would mislead a copy of the log.
+    tiered_commits: TieredCommits,
+    ended: Vec<(i64, u64, Marker)>,
 }
 
 /// Moves a partition into the data directory `data`. All that it writes is durable then, but for
@@ -158,6 +162,9 @@ fn copy_from(
     for (id, first) in from.tiered_aborts.iter().filter(|_| copy.markers.is_some()) {
         copy.saved.transactions.wrote(*id, Offset(*first));
     }
+    if copy.markers.is_some() && until.is_none() && from.rollbacks.is_empty() {
+        copy.tiered_commits = from.tiered_commits.clone();
+    }
     let (mut gap, mut is_compacted) = (None, job.is_compacted);
     let damage = read(host, from, course, &mut |batch, origin| {
         let skipped = copy.saved.end.0.max(start)..batch.base_offset() as u64;
@@ -184,7 +191,7 @@ fn copy_from(
         }
         let (source, at) = (origin.segment.base, Wall(origin.segment.written_ms));
         if is_hole {
-            copy.abort_before(batch, start, (source, at))?;
+            copy.end_before(batch, start, (source, at))?;
         }
         match copy.abort_instead(batch).or_else(|| rolled_back(from, batch)) {
             Some(abort) => copy.batch(&abort.view(), source, at)?,
@@ -197,9 +204,14 @@ fn copy_from(
     let ends_in_gap = from.has_gap_in(&(copied..end));
     let is_short = copied < end && end > from.compacted_through && !ends_in_gap;
     gap = gap.or(is_short.then_some(copied..end));
+    let mut lost_commits = BTreeMap::new();
     if damage.tail_bytes.is_some() || ends_in_gap || is_short && !is_compacted || has_lost_decisions
     {
         copy.doubt();
+        // The leader of a log that ends with its chunks writes their markers itself.
+        if end > from.tiered.end.0 {
+            lost_commits = copy.tiered_commits.take_at(copied);
+        }
     }
     copy.finish(end)?;
     copy.saved.end = Offset(end);
@@ -210,12 +222,25 @@ fn copy_from(
         let last = copy.saved.history.last().unwrap_or(0);
         copy.saved.history.begin(eras::after_restore(last, job.was_copy), end);
     }
-    let ended = copy.end_transactions(*cut)?;
+    for (id, epoch) in lost_commits {
+        let commit = copy.commit(id, epoch, copy.now_ms);
+        copy.append(commit)?;
+    }
+    copy.end_transactions(*cut)?;
     let clamps = copy.commits.as_mut().zip(ends).map(|(all, ends)| all.clamp(ends, host.now_ms()));
     clamps.into_iter().flatten().try_for_each(|batch| copy.append(batch))?;
     copy.finish(copy.saved.end.0)?;
     let Move {
-        segments, saved, producer_id, records, commits, markers, doubted, dir: path, ..
+        segments,
+        saved,
+        producer_id,
+        records,
+        commits,
+        markers,
+        doubted,
+        ended,
+        dir: path,
+        ..
     } = copy;
     host.disk().sync(&path)?;
     // A log without segments has no offsets to read.
@@ -299,6 +324,8 @@ impl<'a> Move<'a> {
             markers: None,
             doubtful: BTreeMap::new(),
             doubted: Vec::new(),
+            tiered_commits: TieredCommits::default(),
+            ended: Vec::new(),
         })
     }
 
@@ -314,28 +341,39 @@ impl<'a> Move<'a> {
         self.saved.producers.seen(id).map_or((0, 0), |s| (s.epoch, s.coordinator_epoch.max(0)))
     }
 
-    /// Aborts as many open transactions as the hole before a batch has offsets for markers.
+    /// Ends as many open transactions as the hole before a batch has offsets for markers.
     /// `origin` is that batch's segment and time, in case the log begins with the hole at `start`.
-    fn abort_before(
-        &mut self,
-        next: &BatchView<'_>,
-        start: u64,
-        origin: (u64, Wall),
-    ) -> Result<()> {
-        let room = (next.base_offset() as u64).saturating_sub(self.saved.end.0.max(start)) as usize;
-        for id in self.saved.transactions.open().take(room).collect::<Vec<_>>() {
+    fn end_before(&mut self, next: &BatchView<'_>, start: u64, origin: (u64, Wall)) -> Result<()> {
+        let hole = self.saved.end.0.max(start);
+        let room = (next.base_offset() as u64).saturating_sub(hole) as usize;
+        let commits = self.tiered_commits.take_at(hole);
+        let aborts = self.saved.transactions.open().filter(|id| !commits.contains_key(id));
+        for id in commits.keys().copied().chain(aborts).take(room).collect::<Vec<_>>() {
             if self.source.is_none() {
                 self.saved.end = Offset(start);
                 self.saved.history.begin(next.partition_leader_epoch().max(0) as u32, start);
             }
-            self.doubted.push((id, self.saved.transactions.first_of(id).expect("it is open").0));
-            let (epoch, coordinator) = self.epochs_of(id);
-            let abort =
-                self.stamped(Marker::Abort.batch(next.max_timestamp(), id, epoch, coordinator));
+            let marker = if let Some(epoch) = commits.get(&id) {
+                self.commit(id, *epoch, next.max_timestamp())
+            } else {
+                let first = self.saved.transactions.first_of(id).expect("it is open");
+                self.doubted.push((id, first.0));
+                let (epoch, coordinator) = self.epochs_of(id);
+                Marker::Abort.batch(next.max_timestamp(), id, epoch, coordinator)
+            };
             let (source, at) = self.source.zip(self.saved.last_append).unwrap_or(origin);
-            self.batch(&abort.view(), source, at)?;
+            self.batch(&self.stamped(marker).view(), source, at)?;
         }
         Ok(())
+    }
+
+    /// The next batch, in the place of a tiered transaction's commit marker that may be lost.
+    fn commit(&mut self, id: i64, epoch: i16, time_ms: i64) -> BatchBuilder {
+        self.doubtful.remove(&id);
+        let first = self.saved.transactions.first_of(id).unwrap_or(self.saved.end);
+        self.ended.push((id, first.0, Marker::Commit));
+        let (seen, coordinator) = self.epochs_of(id);
+        Marker::Commit.batch(time_ms, id, epoch.max(seen), coordinator)
     }
 
     /// Replaces the first commit marker of a doubtful producer. It may be that of its next
@@ -358,9 +396,8 @@ impl<'a> Move<'a> {
         Some(abort_for(batch, coordinator))
     }
 
-    /// Aborts the doubtful transactions. With a cut, also ends all others, and returns those.
-    fn end_transactions(&mut self, cut: Option<&Cut>) -> Result<Vec<(i64, u64, Marker)>> {
-        let mut ended = Vec::new();
+    /// Aborts the doubtful transactions. With a cut, also ends all others.
+    fn end_transactions(&mut self, cut: Option<&Cut>) -> Result<()> {
         for id in self.saved.transactions.open().collect::<Vec<_>>() {
             let first = self.saved.transactions.first_of(id).expect("it is open").0;
             let marker = if self.doubtful.contains_key(&id) {
@@ -370,7 +407,7 @@ impl<'a> Move<'a> {
                 let Some(cut) = cut else { continue };
                 let commits = cut.commits.contains(&(id, first));
                 let marker = if commits { Marker::Commit } else { Marker::Abort };
-                ended.push((id, first, marker));
+                self.ended.push((id, first, marker));
                 marker
             };
             let (epoch, coordinator) = self.epochs_of(id);
@@ -379,7 +416,7 @@ impl<'a> Move<'a> {
             let epoch = epoch.saturating_add(cut.is_some().into());
             self.append(marker.batch(self.now_ms, id, epoch, coordinator))?;
         }
-        Ok(ended)
+        Ok(())
     }
 
     /// Gives the next offset to a batch that the source does not have.
@@ -413,6 +450,10 @@ impl<'a> Move<'a> {
         self.commits.iter_mut().for_each(|commits| commits.see(batch));
         // Only of a marker the record is looked at.
         let is_marker = batch.attributes().control();
+        // After either, the producer's transaction begins in the segments.
+        if is_marker || batch.header().base_sequence() == 0 {
+            self.tiered_commits.epochs.remove(&batch.producer_id());
+        }
         if let Some(records) = self.records.last_mut().filter(|_| !is_marker) {
             *records += batch.records_count().max(0) as u64;
         }

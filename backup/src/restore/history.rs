@@ -12,7 +12,7 @@ use crate::bucket::inventory::Inventory;
 use crate::bucket::point::Index;
 use crate::bucket::survey::Survey;
 use crate::host::Host;
-use crate::import::kafka::{KafkaLog, Place, Source};
+use crate::import::kafka::{KafkaLog, Place, Source, TieredCommits};
 use crate::import::log::Cut;
 use crate::text::names;
 use anyhow::{Result, ensure};
@@ -97,6 +97,7 @@ fn join(Found { metadata, logs, source, .. }: &mut Found) {
             *log = KafkaLog { start: end, end, ..KafkaLog::default() };
         }
         (log.start, log.epoch) = (log.start.max(manifest.start.0), Some((epoch, log.end)));
+        log.tiered_commits = TieredCommits::of(manifest);
         log.tiered = manifest.clone();
         log.tiered.truncate(Offset(log.first()));
         if log.first() > end && !manifest.chunks.is_empty() {
