@@ -110,7 +110,11 @@ pub(super) async fn compare(client: &mut Client<'_>, ending: Ending) -> Result<(
                     format!("{place:?} cannot be read in the {} cluster: {code:?}", side.host()),
                 )
             };
-            let log = read(client, side, place).await;
+            let mut log = read(client, side, place).await;
+            if matches!(log, Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)) {
+                // The client's cached leader may date from before a handover.
+                log = read(client, side, place).await;
+            }
             if matches!(log, Err(ErrorCode::NETWORK_EXCEPTION)) {
                 // A narrow window may not carry a whole log within the timeout.
                 client.fetch_bytes = 16 << 10;

@@ -33,10 +33,13 @@ impl World {
     }
 
     fn await_cluster(&mut self, done: impl Fn(&World) -> bool) -> Result<(), Failure> {
-        match self.scenario.cluster {
-            true => self.run_until(super::audit::PATIENCE, "converged", "convergence", done),
-            false => Ok(()),
+        while self.scenario.cluster {
+            match self.run_until(super::audit::PATIENCE, "converged", "convergence", &done) {
+                Err(stall) if stall.check == "converged" && self.remove_blocking_links() => {}
+                outcome => return outcome,
+            }
         }
+        Ok(())
     }
 
     /// All nodes with an intact and honest disk lose power in the same instant.

@@ -295,10 +295,20 @@ impl World {
         loop {
             let converged = self.converge(within);
             let is_stalled = converged.as_ref().is_err_and(|stall| stall.check == "converged");
-            if !(is_stalled && (self.add_requested_space()? || self.add_space_for_replicas()?)) {
+            let is_helped = is_stalled
+                && (self.add_requested_space()?
+                    || self.add_space_for_replicas()?
+                    || self.remove_blocking_links());
+            if !is_helped {
                 return converged;
             }
         }
+    }
+
+    /// A node logs that it has no space to copy a hard-linked file, and the operator removes the
+    /// link. Returns whether there was one.
+    pub(super) fn remove_blocking_links(&mut self) -> bool {
+        self.nodes.iter_mut().fold(false, |any, node| node.platter.remove_blocking_links() || any)
     }
 
     /// Whether a disk has doubled at most twice. Any other capacity is a fault's, or is ample.

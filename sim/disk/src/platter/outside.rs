@@ -15,6 +15,8 @@ pub(super) struct Outside {
     foreign: BTreeMap<NodeId, String>,
     /// Files that have a second name, with their path and bytes when they got it.
     links: BTreeMap<NodeId, (String, Arc<[u8]>)>,
+    /// The linked files whose copy has lacked space.
+    uncopied: BTreeSet<NodeId>,
     destroyed: Option<String>,
 }
 
@@ -36,6 +38,12 @@ impl Platter {
         true
     }
 
+    /// Removes the second names of the files that could not be copied. False if there are none.
+    pub fn remove_blocking_links(&mut self) -> bool {
+        let uncopied = std::mem::take(&mut self.outside.uncopied);
+        uncopied.iter().filter_map(|node| self.outside.links.remove(node)).count() > 0
+    }
+
     /// The first foreign file that was removed, or hard link that lost bytes.
     pub fn destroyed(&self) -> Option<&str> {
         self.outside.destroyed.as_deref()
@@ -50,7 +58,7 @@ impl Platter {
     /// the broker's name. The copy keeps the node's number.
     pub(super) fn detach(&mut self, node: NodeId, len: u64) -> Result<(), DiskError> {
         if is_shared(1 + u64::from(self.is_linked(node))) {
-            self.room_for(len)?;
+            self.room_for(len).inspect_err(|_| _ = self.outside.uncopied.insert(node))?;
             self.outside.links.remove(&node);
         }
         Ok(())

@@ -5,10 +5,12 @@ use crate::check::TIERS;
 use crate::failure::Failure;
 use crate::heap::{Nanos, SECOND};
 use crate::ledger::Part;
+use crate::process::Exit;
 use crate::store::objects::{self, Kind};
 use crate::world::World;
 use crate::world::command::describe;
 use crate::world::statements::{Records, STATEMENTS, STATUS, items, remedies};
+use serde_json::Value;
 use sordini_admin::remedy::Action;
 use sordini_core::base::store_status::UNSAFE_SKIP;
 use sordini_core::metadata::remote::{Chunk, Owner};
@@ -16,6 +18,12 @@ use sordini_core::metadata::{FeatureLevel, PartitionId};
 
 /// The operator takes so long to react. A skip relies on a check of the last 2 s.
 const REACTION: Nanos = 3 * SECOND;
+
+/// Whether `store status` says that a replica waits for this chunk.
+fn awaits(status: &Exit, key: &str) -> bool {
+    let names_it = |warning: &Value| warning["message"].as_str().is_some_and(|m| m.contains(key));
+    items(&status.json()["warnings"]).iter().any(|one| one["kind"] == "last_copy" && names_it(one))
+}
 
 impl World {
     /// After the faults: makes the cluster whole again, if the scenario has such an operator.
@@ -99,7 +107,10 @@ impl World {
                         && self.store.losses.failing.iter().any(|key| {
                             !self.store.listed.1.contains(key) && status.stdout.contains(key)
                         });
-                    if exit.code != 0 && (is_stuck || is_unread) {
+                    // The majority may need the follower that waits for this chunk.
+                    let is_awaited = exit.stderr.contains("has no leader")
+                        && exit.json()["key"].as_str().is_some_and(|key| awaits(&status, key));
+                    if exit.code != 0 && (is_stuck || is_unread || is_awaited) {
                         exit = self.command(&format!("{line} --yes --force"))?;
                     }
                     let plan = exit.json();
