@@ -169,7 +169,9 @@ impl SharePartition {
     pub fn deadline(&self) -> Option<Mono> {
         let retry = self.request.as_ref().map(|(retry, _)| retry.backoff.due());
         let (reads, letters) = ([self.reread_at, self.piece_until], self.dead_letters.due());
-        let all = [retry, self.rewrite_at, self.expiry, letters].into_iter().chain(reads);
+        // A closing session also sets it on a window that is not open, where nothing clears it.
+        let expiry = self.expiry.filter(|_| self.is_open());
+        let all = [retry, self.rewrite_at, expiry, letters].into_iter().chain(reads);
         all.flatten().min()
     }
 

@@ -35,6 +35,8 @@ const RETENTION_MS: i64 = 7 * 24 * 3_600_000;
 
 /// One turn in so many recomputes derived state. A wrong index or counter outlasts that many.
 const INVARIANTS_ONE_IN: u64 = 61;
+/// Work that is done in slices asks for the next turn at once, but ends sooner than this.
+const OVERDUE_TURNS_MAX: u32 = 1000;
 
 /// A broker with its disk and its clock.
 #[derive(Clone, Debug)]
@@ -148,6 +150,8 @@ pub struct Node {
     timer_at: Nanos,
     /// The deadline of the process after its last turn.
     deadline: Option<Mono>,
+    /// How many turns in a row have ended with a deadline that was already due.
+    overdue_turns: u32,
     pub(super) turns: Chance,
     pub(super) disk: Chance,
     seeds: Chance,
@@ -224,6 +228,7 @@ impl Node {
             turn_due: false,
             timer_at: Nanos::MAX,
             deadline: None,
+            overdue_turns: 0,
             turns: Chance::of(seed, who, Purpose::Turns),
             disk: Chance::of(seed, who, Purpose::Disk),
             seeds: Chance::of(seed, who, Purpose::Seed),
@@ -272,6 +277,20 @@ impl Node {
     fn is_damaged(&self, log: LogId, from: Offset, to: Offset) -> bool {
         let spans = self.damaged.get(&log).map_or(&[][..], Vec::as_slice);
         (from.0..to.0).all(|at| spans.iter().any(|(from, to)| (*from..*to).contains(&at)))
+    }
+
+    /// After a turn: a deadline that stays due keeps a real event loop at 100% of a core.
+    fn check_spinning(&mut self, now: Mono) -> Result<(), Failure> {
+        let is_overdue = self.deadline.is_some_and(|due| due <= now);
+        self.overdue_turns = if is_overdue { self.overdue_turns + 1 } else { 0 };
+        if self.overdue_turns <= OVERDUE_TURNS_MAX {
+            return Ok(());
+        }
+        let what = format!(
+            "node {} spins: {OVERDUE_TURNS_MAX} turns in a row have ended with a deadline due",
+            self.id
+        );
+        Err(Failure::new(crate::progress::NO_HANG, what))
     }
 
     /// When a timer that is due at `due` comes: then, if no fault has it come late or early.
@@ -452,6 +471,7 @@ impl World {
         }
         if alive {
             self.effects(id);
+            self.nodes[id as usize].check_spinning(at.mono)?;
             self.check_audit_events(id)?;
             self.check_manifests(id)?;
             self.check_returned(id)?;
