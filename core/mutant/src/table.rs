@@ -809,6 +809,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "any timer that is kept in memory",
     },
     Mutant {
+        id: "Q15",
+        change: "a share window that is not open keeps a timer that is due",
+        known_from: "Sordini 9c382412",
+    },
+    Mutant {
         id: "R01",
         change: "a Produce outlives its leader epoch and acknowledges a truncated record",
         known_from: "Sordini b834833",

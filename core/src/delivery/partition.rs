@@ -23,6 +23,7 @@ use crate::share::window::{Rules, Window};
 use sordini_btree::BTreeSet;
 use sordini_log::{Epoch, LogId, Mono, Now, Offset};
 use sordini_marks::Mark;
+use sordini_mutant::mutant;
 use sordini_wire::record::group::ShareWindowValue;
 
 /// The pauses before a request to the coordinator is repeated.
@@ -170,7 +171,7 @@ impl SharePartition {
         let retry = self.request.as_ref().map(|(retry, _)| retry.backoff.due());
         let (reads, letters) = ([self.reread_at, self.piece_until], self.dead_letters.due());
         // A closing session also sets it on a window that is not open, where nothing clears it.
-        let expiry = self.expiry.filter(|_| self.is_open());
+        let expiry = self.expiry.filter(|_| mutant!(Q15, self.is_open(), true));
         let all = [retry, self.rewrite_at, expiry, letters].into_iter().chain(reads);
         all.flatten().min()
     }
