@@ -35,11 +35,17 @@ impl World {
     fn await_cluster(&mut self, done: impl Fn(&World) -> bool) -> Result<(), Failure> {
         while self.scenario.cluster {
             match self.run_until(super::audit::PATIENCE, "converged", "convergence", &done) {
-                Err(stall) if stall.check == "converged" && self.remove_blocking_links() => {}
+                Err(stall) if stall.check == "converged" && self.make_room_for_copies()? => {}
                 outcome => return outcome,
             }
         }
         Ok(())
+    }
+
+    /// A restart needs space only to copy hard-linked files. Returns whether the operator made any.
+    fn make_room_for_copies(&mut self) -> Result<bool, Failure> {
+        let has_links = self.scenario.faults.iter().any(|fault| fault.name() == "hard_links");
+        Ok(has_links && (self.remove_blocking_links() || self.add_requested_space()?))
     }
 
     /// All nodes with an intact and honest disk lose power in the same instant.
