@@ -357,8 +357,12 @@ def watched(cluster: Cluster, *topic_options: str) -> Iterator[None]:
     # Ctrl-C is its exit code unless a check has failed.
     if watch.returncode != 128 + signal.SIGINT or "all stored once and in order" not in verdict:
         raise RuntimeError(f"sordini watch exited with {watch.returncode}")
-    if any(len(one["replicas"]) != 3 for one in cluster.partitions()):
+    if any(len(one["replicas"]) < 3 for one in cluster.partitions()):
         raise RuntimeError(f"a partition lacks replicas: {cluster.partitions()}")
+    # A node that has returned may still be getting its share back.
+    cluster.until(
+        "no replica moves", lambda: all(len(one["replicas"]) == 3 for one in cluster.partitions())
+    )
 
 
 def load(cluster: Cluster) -> None:
