@@ -124,6 +124,8 @@ impl View<'_> {
             seen.is_up
                 && !stays_behind
                 && !self.balancer.term.reports.is_hung(node)
+                // Its shutdown may hang without a report that shows why.
+                && seen.condition != Some(Condition::Stopping)
                 && !matches!(seen.condition, Some(Condition::Stalled | Condition::Lagging))
         };
         // In a joint configuration, a node may have both a lost voter and its successor.
