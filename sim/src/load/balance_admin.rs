@@ -233,6 +233,10 @@ impl Load for BalanceAdmin {
                     ErrorCode::INVALID_CONFIG | ErrorCode::INVALID_REQUEST if may_be_refused => {
                         Ok(Outcome::Refused(code))
                     }
+                    // A controller without tiered storage alters no tiered topic.
+                    ErrorCode::INVALID_CONFIG if ctx.ledger.causes.was_any_keyless(asked.at) => {
+                        Ok(Outcome::Refused(code))
+                    }
                     _ => ctx.outcome(asked, code),
                 }
             }
