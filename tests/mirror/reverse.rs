@@ -39,7 +39,7 @@ fn a_topic_moves_there_and_back_twice_with_its_offsets_and_its_group() {
 }
 
 #[test]
-fn a_copy_that_cannot_be_compared_with_its_source_is_reported() {
+fn an_offloaded_copy_is_compared_with_its_source_or_else_reported() {
     let dir = scratch();
     let options = tiers::options(&format!("file://{}", dir.path().join("store").display()));
     std::fs::create_dir(dir.path().join("store")).expect("a directory");
@@ -55,6 +55,15 @@ fn a_copy_that_cannot_be_compared_with_its_source_is_reported() {
     new.ok("mirror reverse old --yes");
     old.await_copy(&new, "history");
     let note = "topic history: it may differ from the source";
+    assert!(!old.ok("mirror describe").contains(note));
+
+    until("the offload of the copy", || {
+        let topic: Value = serde_json::from_str(&old.ok("topic describe history --json")).unwrap();
+        topic["partitions"][0]["first_local_offset"] == 5
+    });
+    let address = old.broker.addr.to_string();
+    old.broker.kill();
+    let old = Shell { broker: Broker::start_at(&address, &dir.path().join("old"), &SMALL) };
     until("the note", || old.ok("mirror describe").contains(note));
     has(&old.ok("mirror stop old --force --dry-run"), &[note]);
 }

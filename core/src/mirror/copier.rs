@@ -17,7 +17,7 @@ pub(super) mod tests;
 pub(super) use draft::{Action, Actions, Draft, Logs};
 
 use super::batches;
-use super::comparison::{Agreement, Comparison, Premises, Verdict};
+use super::comparison::{Agreement, Comparison, Premises, Verdict, WINDOW};
 use super::view::Confirmed;
 use crate::base::mirror::{COPIED_PRODUCER, Cause, Failure};
 use crate::metadata::TopicId;
@@ -37,7 +37,7 @@ const PRODUCERS_MAX: usize = 8;
 const UNCONFIRMED: &str = "its leader at the source may be out of date, since the other brokers \
                            do not respond; check that this cluster can reach them";
 const UNCOMPARED: &str = "is not compared with its source, since its last records here are \
-                          offloaded or unreadable. If the source has lost records, copy it afresh";
+                          unreadable. If the source has lost records, copy it afresh";
 
 /// How far the comparison is.
 #[derive(Clone, Debug)]
@@ -93,6 +93,8 @@ pub(super) struct Copier {
     check: Check,
     /// While it reads its last records: how far, and the number of the disk's operation.
     pub reader: Option<(LogReader, Option<u64>)>,
+    /// When that reading began.
+    pub read_since: Mono,
     /// For open transactions: the time of the last fetch that has shown one of their records.
     sighted: BTreeMap<i64, Mono>,
     /// The source's log start offset and high watermark.
@@ -141,6 +143,7 @@ impl Copier {
             source_start: 0,
             source_end: None,
             reader: None,
+            read_since: Mono::default(),
             synced: None,
             marks: VecDeque::new(),
             gate: 0,
@@ -254,8 +257,13 @@ impl Copier {
         // Half of the retention allows for the producers' clocks.
         let (wall, young_ms) = (log.now.wall.0, (log.delete_retention_ms / 2) as i64);
         self.sighted.clear();
+        // The object store is read only if the disk has no record left.
+        let start = match log.local_start < log.end {
+            true => log.local_start,
+            false => log.end.saturating_sub(WINDOW).max(log.log_start),
+        };
         self.check = Check::Queued(Box::new(Comparison::new(Premises {
-            log: mutant!(W01, log.local_start, log.end)..log.end,
+            log: mutant!(W01, start, log.end)..log.end,
             open: log.open.iter().copied().collect(),
             covers_open,
             unexpired: wall.saturating_sub(young_ms)..wall,
@@ -271,8 +279,15 @@ impl Copier {
         }
         let Check::Queued(comparison) = &self.check else { return None };
         let from = comparison.position();
-        self.check = Check::Reading(comparison.clone());
+        (self.check, self.read_since) = (Check::Reading(comparison.clone()), log.now.mono);
         Some(from)
+    }
+
+    /// The object store does not supply its records before `to`, and no replica has them.
+    pub fn skip_offloaded(&mut self, to: u64) {
+        if let Check::Reading(comparison) = &mut self.check {
+            comparison.start_at(to);
+        }
     }
 
     /// Takes the next of those records. `outcomes` says whether each batch is aborted, if known.
@@ -298,7 +313,7 @@ impl Copier {
             Piece::Lost { to, .. } => comparison.skip_unreadable(to.0),
             Piece::Asked => {}
             Piece::End => {
-                comparison.start_at(log.local_start);
+                comparison.start_at(log.log_start);
                 self.check = match comparison.if_disjoint() {
                     Some(agreement) => Check::Passed(agreement),
                     None => Check::Comparing { comparison: comparison.clone(), probes: false },

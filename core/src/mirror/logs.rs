@@ -9,9 +9,11 @@ use crate::base::mirror::COPIED_PRODUCER;
 use crate::base::mirror::messages::CopiedEnd;
 use crate::context::{Context, Local, Ticket};
 use crate::partition::Partition;
+use crate::partition::aborted::Aborted;
 use crate::peers::Peers;
 use crate::replicas::Replicas;
 use crate::replicas::reader::{LogReader, Piece};
+use crate::replicas::remote::Reader;
 use crate::seam::DiskResult;
 use sordini_log::{Epoch, LogId, Mono, Now, Offset, Room};
 use sordini_wire::batch::Batch;
@@ -20,6 +22,8 @@ use sordini_wire::batch::Batch;
 const READERS_MAX: usize = 16;
 /// The most comparisons that hold many keys at a time.
 const WIDE_MAX: usize = 4;
+/// About how many offloaded bytes a comparison reads at a time.
+const REMOTE_BYTES: u64 = 256 << 10;
 
 struct NodeLogs<'a> {
     replicas: &'a Replicas,
@@ -180,7 +184,7 @@ impl Fetcher {
             let ticket = Ticket::Mirror(log, number);
             let piece = replicas.cold_reads().on_read(cx.turn, reader, ticket, result);
             *asked = matches!(piece, Piece::Asked).then_some(number);
-            on_piece(replicas, cx, port, copier, piece);
+            on_piece(replicas, cx, port, copier, (piece, None));
         }
     }
 
@@ -233,39 +237,77 @@ fn read_tail(
         && asked.is_none()
         && port.is_due(copier.retry_at)
     {
+        let partition = replicas.partition(copier.log);
+        if reader.next().max(partition.log_start()) < partition.start() {
+            read_offloaded(replicas, cx, port, copier);
+            continue;
+        }
         let number = port.number();
         let ticket = Ticket::Mirror(copier.log, number);
         let piece = replicas.cold_reads().read_next(cx.turn, reader, ticket);
         *asked = matches!(piece, Piece::Asked).then_some(number);
-        on_piece(replicas, cx, port, copier, piece);
+        on_piece(replicas, cx, port, copier, (piece, None));
     }
     copier.is_unread() && copier.retry_at <= port.now()
 }
 
+/// Reads the next of those records from the object store. An outage must not stop the copy for long.
+fn read_offloaded(
+    replicas: &mut Replicas,
+    cx: &Context<'_, '_>,
+    port: &mut Port,
+    copier: &mut Copier,
+) {
+    let Some((reader, _)) = &mut copier.reader else { return };
+    let partition = replicas.partition(copier.log);
+    let (from, local_start) = (reader.next().max(partition.log_start()), partition.start());
+    let mut remote = replicas.remote_reads(cx.local, cx.now(), copier.log, Reader::Mirror);
+    let may_wait = cx.local.config.remote.is_enabled
+        && cx.now().ms_since(copier.read_since) < port.timing.store_wait_ms;
+    let unread_to = match remote.read(from, REMOTE_BYTES, REMOTE_BYTES).0 {
+        // A gap in the store is not one of the source.
+        Ok(found) if found.batches.iter().all(|batch| batch.records_count() == 0) => found.next,
+        Ok(found) => {
+            reader.skip_to(found.next);
+            let piece = (Piece::Batches(found.batches), Some(found.aborted));
+            return on_piece(replicas, cx, port, copier, piece);
+        }
+        Err(_) if may_wait => return on_piece(replicas, cx, port, copier, (Piece::Again, None)),
+        Err(_) => local_start,
+    };
+    reader.skip_to(unread_to);
+    copier.skip_offloaded(unread_to.0);
+}
+
+/// A piece from the object store comes with its aborted transactions.
 fn on_piece(
     replicas: &mut Replicas,
     cx: &Context<'_, '_>,
     port: &mut Port,
     copier: &mut Copier,
-    piece: Piece,
+    (piece, aborted): (Piece, Option<Vec<Aborted>>),
 ) {
     let mut actions = {
         let logs = NodeLogs::new(replicas, cx, port);
         let Some(mut log) = copier.draft(&logs) else { return copier.restart_comparison() };
         let partition = replicas.partition(copier.log);
-        copier.on_piece(&mut log, piece, |batches| outcomes(partition, batches));
+        copier.on_piece(&mut log, piece, |batches| outcomes(partition, batches, aborted));
         log.actions
     };
     apply(replicas, cx, port, &mut actions);
 }
 
 /// Whether each of some consecutive batches is aborted, if that is known.
-fn outcomes(partition: &Partition, batches: &[Batch]) -> Vec<Option<bool>> {
+fn outcomes(
+    partition: &Partition,
+    batches: &[Batch],
+    remote: Option<Vec<Aborted>>,
+) -> Vec<Option<bool>> {
     let from = Offset(batches.first().map_or(0, |batch| batch.base_offset() as u64));
     let until = Offset(batches.last().map_or(0, |batch| batch.next_offset() as u64));
     let list = &partition.transactions.aborted;
-    let aborted: Vec<_> = list.between(from, until).collect();
-    let is_known = list.missing(from, until).is_none();
+    let is_known = remote.is_some() || list.missing(from, until).is_none();
+    let aborted = remote.unwrap_or_else(|| list.between(from, until).copied().collect());
     let outcome = |batch: &Batch| {
         let (id, base) = (batch.producer_id(), Offset(batch.base_offset() as u64));
         let mut own = aborted.iter().filter(|one| one.producer_id == id);

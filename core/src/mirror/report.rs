@@ -17,8 +17,8 @@ const PRODUCERS_MAX: usize = 32;
 /// The most uncompared topics in a report.
 const UNCOMPARED_MAX: usize = 100;
 const UNCOMPARED: &str = "it may differ from the source, since its last records here were \
-                          offloaded or unreadable when they had to be compared. If the source has \
-                          lost records, delete it here to copy it afresh";
+                          unreadable when they had to be compared. If the source has lost records, \
+                          delete it here to copy it afresh";
 
 pub(super) fn of_mirror(
     replicas: &Replicas,

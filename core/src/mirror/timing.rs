@@ -77,6 +77,8 @@ pub(crate) struct Timing {
     pub final_offsets_ms: u64,
     /// How often the source is asked where the logs start that are not fetched.
     pub log_start_ms: u64,
+    /// How long a comparison waits for the object store, before the copy continues without it.
+    pub store_wait_ms: u64,
     /// After a failed fetch.
     pub reconnect: Backoff,
     /// While a partition's leader is unknown.
@@ -125,6 +127,7 @@ impl Timing {
             client_retry_ms: ms(5000).max(2000),
             final_offsets_ms: ms(20_000),
             log_start_ms: ms(5000),
+            store_wait_ms: ms(30_000),
             reconnect: Backoff::new(ms(50), ms(1600)),
             relocate: Backoff::new(ms(50), ms(3200)),
             login: Backoff::new(ms(1000), ms(30_000)),

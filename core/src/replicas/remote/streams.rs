@@ -34,6 +34,8 @@ pub(crate) enum Reader {
     /// A share group, by the hash of its name. Redeliveries, dead letters and the search for its
     /// first position are `is_aside`.
     Share { group: u32, is_aside: bool },
+    /// The comparisons of mirrors.
+    Mirror,
 }
 
 pub(super) type StreamId = (LogId, Reader);
