@@ -162,7 +162,9 @@ fn copy_from(
     for (id, first) in from.tiered_aborts.iter().filter(|_| copy.markers.is_some()) {
         copy.saved.transactions.wrote(*id, Offset(*first));
     }
-    if copy.markers.is_some() && until.is_none() && from.rollbacks.is_empty() {
+    // A log that starts after the chunks may lack those markers, and have later transactions.
+    let is_adjacent = copy.markers.is_some() && start <= from.tiered_commits.at;
+    if is_adjacent && until.is_none() && from.rollbacks.is_empty() {
         copy.tiered_commits = from.tiered_commits.clone();
     }
     let (mut gap, mut is_compacted) = (None, job.is_compacted);
