@@ -16,7 +16,7 @@ use sordini_wire::batch::{Batch, Marker};
 use std::ops::{Range, RangeInclusive};
 
 /// The first window in offsets, and the factor by which it grows.
-pub(super) const WINDOW: u64 = 16;
+const WINDOW: u64 = 16;
 /// A shorter retention of tombstones does not make a waiting comparison restart more often.
 const LIFE_MS_MIN: u64 = 10_000;
 /// The first window is shorter if its batches exceed this many bytes.

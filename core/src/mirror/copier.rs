@@ -17,7 +17,7 @@ pub(super) mod tests;
 pub(super) use draft::{Action, Actions, Draft, Logs};
 
 use super::batches;
-use super::comparison::{Agreement, Comparison, Premises, Verdict, WINDOW};
+use super::comparison::{Agreement, Comparison, Premises, Verdict};
 use super::view::Confirmed;
 use crate::base::mirror::{COPIED_PRODUCER, Cause, Failure};
 use crate::metadata::TopicId;
@@ -93,8 +93,8 @@ pub(super) struct Copier {
     check: Check,
     /// While it reads its last records: how far, and the number of the disk's operation.
     pub reader: Option<(LogReader, Option<u64>)>,
-    /// When that reading began.
-    pub read_since: Mono,
+    /// How long it has polled the object store for the next piece, ms.
+    pub store_waited_ms: u64,
     /// For open transactions: the time of the last fetch that has shown one of their records.
     sighted: BTreeMap<i64, Mono>,
     /// The source's log start offset and high watermark.
@@ -143,7 +143,7 @@ impl Copier {
             source_start: 0,
             source_end: None,
             reader: None,
-            read_since: Mono::default(),
+            store_waited_ms: 0,
             synced: None,
             marks: VecDeque::new(),
             gate: 0,
@@ -258,10 +258,7 @@ impl Copier {
         let (wall, young_ms) = (log.now.wall.0, (log.delete_retention_ms / 2) as i64);
         self.sighted.clear();
         // The object store is read only if the disk has no record left.
-        let start = match log.local_start < log.end {
-            true => log.local_start,
-            false => log.end.saturating_sub(WINDOW).max(log.log_start),
-        };
+        let start = if log.local_start < log.end { log.local_start } else { log.log_start };
         self.check = Check::Queued(Box::new(Comparison::new(Premises {
             log: mutant!(W01, start, log.end)..log.end,
             open: log.open.iter().copied().collect(),
@@ -279,7 +276,7 @@ impl Copier {
         }
         let Check::Queued(comparison) = &self.check else { return None };
         let from = comparison.position();
-        (self.check, self.read_since) = (Check::Reading(comparison.clone()), log.now.mono);
+        (self.check, self.store_waited_ms) = (Check::Reading(comparison.clone()), 0);
         Some(from)
     }
 

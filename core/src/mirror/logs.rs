@@ -251,7 +251,7 @@ fn read_tail(
     copier.is_unread() && copier.retry_at <= port.now()
 }
 
-/// Reads the next of those records from the object store. An outage must not stop the copy for long.
+/// Reads the next of those records from the object store. An outage must not stop the copy.
 fn read_offloaded(
     replicas: &mut Replicas,
     cx: &Context<'_, '_>,
@@ -262,17 +262,21 @@ fn read_offloaded(
     let partition = replicas.partition(copier.log);
     let (from, local_start) = (reader.next().max(partition.log_start()), partition.start());
     let mut remote = replicas.remote_reads(cx.local, cx.now(), copier.log, Reader::Mirror);
-    let may_wait = cx.local.config.remote.is_enabled
-        && cx.now().ms_since(copier.read_since) < port.timing.store_wait_ms;
+    let may_wait =
+        cx.local.config.remote.is_enabled && copier.store_waited_ms < port.timing.store_wait_ms;
     let unread_to = match remote.read(from, REMOTE_BYTES, REMOTE_BYTES).0 {
         // A gap in the store is not one of the source.
         Ok(found) if found.batches.iter().all(|batch| batch.records_count() == 0) => found.next,
         Ok(found) => {
             reader.skip_to(found.next);
+            copier.store_waited_ms = 0;
             let piece = (Piece::Batches(found.batches), Some(found.aborted));
             return on_piece(replicas, cx, port, copier, piece);
         }
-        Err(_) if may_wait => return on_piece(replicas, cx, port, copier, (Piece::Again, None)),
+        Err(_) if may_wait => {
+            copier.store_waited_ms += port.timing.poll_ms;
+            return on_piece(replicas, cx, port, copier, (Piece::Again, None));
+        }
         Err(_) => local_start,
     };
     reader.skip_to(unread_to);
