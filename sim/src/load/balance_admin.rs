@@ -9,7 +9,7 @@ use super::{Ask, Asked, ClientContext, Load, Outcome, Row, moves, no_parameters,
 use crate::failure::Failure;
 use crate::scenario::{BadInput, Params, rack};
 use sordini_core::base::balance::{BalanceReply, BalanceRequest, Plan, WhatIf};
-use sordini_core::metadata::{NodeId, Resource};
+use sordini_core::metadata::{NodeId, Resource, ResourceKind};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
 use sordini_wire::message::incremental_alter_configs::IncrementalAlterConfigsResponse;
@@ -229,14 +229,14 @@ impl Load for BalanceAdmin {
                 let code = response.responses.first().map_or(-1, |done| done.error_code);
                 // A rack is unknown while its nodes are away, and a node until it has joined.
                 let may_be_refused = matches!(setting.key, "leader.racks" | "broker.demoted");
+                // A controller without tiered storage alters no tiered topic.
+                let is_keyless = setting.resource.kind == ResourceKind::Topic
+                    && ctx.ledger.causes.was_any_keyless(asked.at);
                 match ErrorCode(code) {
                     ErrorCode::INVALID_CONFIG | ErrorCode::INVALID_REQUEST if may_be_refused => {
                         Ok(Outcome::Refused(code))
                     }
-                    // A controller without tiered storage alters no tiered topic.
-                    ErrorCode::INVALID_CONFIG if ctx.ledger.causes.was_any_keyless(asked.at) => {
-                        Ok(Outcome::Refused(code))
-                    }
+                    ErrorCode::INVALID_CONFIG if is_keyless => Ok(Outcome::Refused(code)),
                     _ => ctx.outcome(asked, code),
                 }
             }

@@ -44,8 +44,9 @@ impl World {
 
     /// A restart needs space only to copy hard-linked files. Returns whether the operator made any.
     fn make_room_for_copies(&mut self) -> Result<bool, Failure> {
-        let has_links = self.scenario.faults.iter().any(|fault| fault.name() == "hard_links");
-        Ok(has_links && (self.remove_blocking_links() || self.add_requested_space()?))
+        let has_copied = |id: &u32| self.nodes[*id as usize].platter.has_copied_links();
+        let is_cause = self.exhausted_disks().iter().all(has_copied);
+        Ok(self.remove_blocking_links() || is_cause && self.add_requested_space()?)
     }
 
     /// All nodes with an intact and honest disk lose power in the same instant.

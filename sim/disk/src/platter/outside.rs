@@ -17,6 +17,8 @@ pub(super) struct Outside {
     links: BTreeMap<NodeId, (String, Arc<[u8]>)>,
     /// The linked files whose copy has lacked space.
     uncopied: BTreeSet<NodeId>,
+    /// Whether the copy of a linked file has taken space.
+    has_copied: bool,
     destroyed: Option<String>,
 }
 
@@ -38,10 +40,15 @@ impl Platter {
         true
     }
 
+    /// Whether the copy of a hard-linked file has taken space, or has lacked it.
+    pub fn has_copied_links(&self) -> bool {
+        self.outside.has_copied || !self.outside.uncopied.is_empty()
+    }
+
     /// Removes the second names of the files that could not be copied. False if there are none.
     pub fn remove_blocking_links(&mut self) -> bool {
-        let uncopied = std::mem::take(&mut self.outside.uncopied);
-        uncopied.iter().filter_map(|node| self.outside.links.remove(node)).count() > 0
+        let Outside { uncopied, links, .. } = &mut self.outside;
+        uncopied.iter().filter_map(|node| links.remove(node)).count() > 0
     }
 
     /// The first foreign file that was removed, or hard link that lost bytes.
@@ -60,6 +67,7 @@ impl Platter {
         if is_shared(1 + u64::from(self.is_linked(node))) {
             self.room_for(len).inspect_err(|_| _ = self.outside.uncopied.insert(node))?;
             self.outside.links.remove(&node);
+            self.outside.has_copied = true;
         }
         Ok(())
     }
