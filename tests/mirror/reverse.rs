@@ -8,6 +8,7 @@ use crate::shell::{Shell, scratch, text};
 use crate::tiers;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::process::Command;
 
 /// A release without mirrors is reversed to as Kafka is.
@@ -38,34 +39,44 @@ fn a_topic_moves_there_and_back_twice_with_its_offsets_and_its_group() {
     has(&to.refused("mirror unfence orders"), &["not fenced, but a copy"]);
 }
 
-#[test]
-fn an_offloaded_copy_is_compared_with_its_source_or_else_reported() {
-    let dir = scratch();
-    let options = tiers::options(&format!("file://{}", dir.path().join("store").display()));
-    std::fs::create_dir(dir.path().join("store")).expect("a directory");
+const UNCOMPARED: &str = "topic history: it may differ from the source";
+
+/// Two clusters after a cut-over. The old one has its records only in the object store.
+fn cut_over_from_offloaded(dir: &Path) -> (Shell, Shell) {
+    let options = tiers::options(&format!("file://{}", dir.join("store").display()));
+    std::fs::create_dir(dir.join("store")).expect("a directory");
     let options = Vec::from_iter(options.iter().map(String::as_str));
-    let old = Shell { broker: Broker::start(&dir.path().join("old"), &options) };
-    let new = broker(dir.path(), "new", &[]);
+    let old = Shell { broker: Broker::start(&dir.join("old"), &options) };
+    let new = broker(dir, "new", &[]);
     old.ok(tiers::CREATE);
     old.put("history", 0..3);
     tiers::await_offload(|words| old.ok(words));
     new.mirror(&old);
     assert!(!new.ok("mirror stop old --yes").contains("may differ"));
     new.put("history", 3..5);
+    (old, new)
+}
+
+#[test]
+fn an_offloaded_copy_is_compared_with_its_source() {
+    let dir = scratch();
+    let (old, new) = cut_over_from_offloaded(dir.path());
     new.ok("mirror reverse old --yes");
     old.await_copy(&new, "history");
-    let note = "topic history: it may differ from the source";
-    assert!(!old.ok("mirror describe").contains(note));
+    assert!(!old.ok("mirror stop old --yes").contains(UNCOMPARED));
+}
 
-    until("the offload of the copy", || {
-        let topic: Value = serde_json::from_str(&old.ok("topic describe history --json")).unwrap();
-        topic["partitions"][0]["first_local_offset"] == 5
-    });
+#[test]
+fn a_copy_that_cannot_be_compared_with_its_source_is_reported() {
+    let dir = scratch();
+    let (old, new) = cut_over_from_offloaded(dir.path());
     let address = old.broker.addr.to_string();
     old.broker.kill();
+    // Without tiered storage, it cannot read its records.
     let old = Shell { broker: Broker::start_at(&address, &dir.path().join("old"), &SMALL) };
-    until("the note", || old.ok("mirror describe").contains(note));
-    has(&old.ok("mirror stop old --force --dry-run"), &[note]);
+    new.ok("mirror reverse old --yes");
+    until("the note", || old.ok("mirror describe").contains(UNCOMPARED));
+    has(&old.ok("mirror stop old --force --dry-run"), &[UNCOMPARED]);
 }
 
 #[test]
