@@ -308,7 +308,8 @@ impl World {
     /// A node logs that it has no space to copy a hard-linked file, and the operator removes the
     /// link. Returns whether there was one.
     pub(super) fn remove_blocking_links(&mut self) -> bool {
-        self.nodes.iter_mut().fold(false, |any, node| node.platter.remove_blocking_links() || any)
+        let removals = self.nodes.iter_mut().map(|node| node.platter.remove_blocking_links());
+        removals.filter(|has_removed| *has_removed).count() > 0
     }
 
     /// Whether a disk has doubled at most twice. Any other capacity is a fault's, or is ample.
