@@ -1,15 +1,19 @@
 //! Follows a change of `replicas`: a node is decommissioned before its pod and volume go.
 
 use super::api::POLL;
-use super::objects::{Claim, LEAVING, Object, StatefulSet};
+use super::objects::{Claim, KEEP, LEAVING, Object, StatefulSet};
 use super::release::Release;
 use crate::cli::BrokerArg;
 use crate::cluster::status::survey::{self, Configs, Survey};
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
-use sordini_admin::store::last_copy::has_lost_chunks;
+use sordini_admin::store::last_copy::{has_lost_chunks, warn_of_leaving};
+use sordini_core::base::store_status::KEEPS_RECORDS;
 use sordini_core::metadata::is_internal;
 use std::process::{Command, Stdio};
+
+/// For a request that can meet an election.
+const ATTEMPTS: u32 = 10;
 
 /// Nodes whose replicas the others can take.
 pub struct Departure {
@@ -63,9 +67,21 @@ fn decommission(node: i32, option: &str) -> Result<()> {
     Ok(())
 }
 
-fn mark(release: &Release, claim: &Claim, cluster_id: Value) -> Result<()> {
-    let fields = json!({ "metadata": { "annotations": { LEAVING: cluster_id } } });
-    release.api.patch(&claim.path(), &fields)
+fn mark(release: &Release, claim: &Claim, cluster_id: Value, is_kept: bool) -> Result<()> {
+    let annotations = json!({ LEAVING: cluster_id, KEEP: is_kept.then_some(KEEPS_RECORDS) });
+    release.api.patch(&claim.path(), &json!({ "metadata": { "annotations": annotations } }))
+}
+
+/// It is asked before the node leaves: a new controller takes a while to find lost chunks again.
+fn may_have_last_copy(broker: &BrokerArg, node: i32) -> bool {
+    for _ in 0..ATTEMPTS {
+        let mut cluster = broker.connect().ok();
+        if let Some(answer) = cluster.as_mut().and_then(|cluster| warn_of_leaving(cluster, node)) {
+            return answer;
+        }
+        std::thread::sleep(POLL);
+    }
+    true
 }
 
 /// The number of pods that would use all volumes.
@@ -94,7 +110,8 @@ pub fn plan(
     }
     if new > old {
         let reused = claims.iter().filter(|claim| (old..new).contains(&claim.node));
-        for claim in reused.filter(|claim| claim.is_bound() && claim.leaving().is_none()) {
+        let stays = |claim: &Claim| claim.leaving().is_none() || claim.is_kept();
+        for claim in reused.filter(|claim| claim.is_bound() && stays(claim)) {
             // These may be the very nodes that the quorum lacks.
             let Ok(members) = Members::read(broker) else { break };
             ensure!(
@@ -124,7 +141,7 @@ pub fn plan(
 impl Departure {
     pub fn carry_out(self, release: &Release, broker: &BrokerArg) -> Result<()> {
         for claim in release.claims()?.iter().filter(|claim| self.nodes.contains(&claim.node)) {
-            mark(release, claim, json!(self.cluster_id))?;
+            mark(release, claim, json!(self.cluster_id), may_have_last_copy(broker, claim.node))?;
         }
         // All are marked first, so that few replicas move to a node that leaves too.
         for option in ["--no-wait", "--yes"] {
@@ -140,7 +157,7 @@ impl Departure {
 /// The command fails if the node has just left, or if it meets an election.
 fn leave(broker: &BrokerArg, node: i32, option: &str) -> Result<()> {
     let mut outcome = Ok(());
-    for _ in 0..10 {
+    for _ in 0..ATTEMPTS {
         outcome = Members::read(broker).and_then(|members| match members.has(node) {
             true => decommission(node, option),
             false => Ok(()),
@@ -164,7 +181,7 @@ pub fn settle(release: &Release, broker: &BrokerArg) -> Result<()> {
     for claim in claims.iter().filter(|claim| claim.node < replicas) {
         if claim.leaving().is_some() && members.has(claim.node) {
             decommission(claim.node, "--cancel")?;
-            mark(release, claim, Value::Null)?;
+            mark(release, claim, Value::Null, false)?;
         }
     }
     let nodes = members.surplus(replicas, extent(&claims));
@@ -178,10 +195,10 @@ pub fn settle(release: &Release, broker: &BrokerArg) -> Result<()> {
     for claim in release.claims()? {
         if claim.leaving() == Some(members.0.cluster_id.as_str()) && !members.has(claim.node) {
             // It stays marked, so the next upgrade tries again.
-            if has_lost_chunks(&mut broker.connect()?) != Some(false) {
+            if claim.is_kept() || has_lost_chunks(&mut broker.connect()?) != Some(false) {
                 eprintln!(
-                    "keeping {}, which may have the last copy of offloaded records: delete it once \
-                     `sordini store status` shows no lost chunks",
+                    "keeping {}, which {KEEPS_RECORDS}: delete it once `sordini store status` \
+                     shows no lost chunks",
                     claim.object.name()
                 );
                 continue;

@@ -7,6 +7,8 @@ use serde_json::Value;
 const REVISION: &str = "sordini/revision";
 /// The annotation of a claim whose node a Job decommissions. Its value is the cluster ID.
 pub const LEAVING: &str = "sordini/leaving";
+/// The annotation of such a claim that no Job deletes. Its value is the reason.
+pub const KEEP: &str = "sordini/keep";
 
 /// A string; empty if it is absent.
 pub fn text(value: &Value) -> &str {
@@ -149,5 +151,10 @@ impl Claim {
     /// The ID of the cluster from which a Job began to remove its node.
     pub fn leaving(&self) -> Option<&str> {
         self.object["metadata"]["annotations"][LEAVING].as_str()
+    }
+
+    /// Whether its node has left, or may leave, with records that exist nowhere else.
+    pub fn is_kept(&self) -> bool {
+        self.object["metadata"]["annotations"][KEEP].is_string()
     }
 }

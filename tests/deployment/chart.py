@@ -101,6 +101,13 @@ class Release:
         found = sorted(map(int, self.sordini("consume kept").split()))
         self.test.assertEqual(found, list(range(RECORDS)))
 
+    def unreachable_store(self) -> dict[str, str]:
+        """The value of `tieredStorage`."""
+        self.issue("store")
+        self.secret("keys", {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"})
+        store = {"url": "s3://bucket/prefix", "region": "test", "endpoint": "https://127.0.0.1:1"}
+        return store | {"credentialsSecret": "keys", "caSecret": "store"}
+
     def secret(self, name: str, entries: dict[str, str]) -> None:
         metadata = {"name": name, "namespace": self.namespace}
         self.test.kubernetes.apply(

@@ -198,6 +198,16 @@ class Upgrades(KubernetesTest):
         release.upgrade(replicas=4)
         release.assert_healthy(4)
 
+    def test_the_claim_of_a_node_that_was_down_in_a_tiered_cluster_is_kept(self) -> None:
+        release = Release(self)
+        topics = {"tiered": {"configs": {"remote.storage.enable": True}}}
+        release.upgrade(replicas=4, tieredStorage=release.unreachable_store(), topics=topics)
+        release.run("k set image pod/sordini-3 sordini=localhost/absent:1")
+        release.until("! k exec sordini-3 -c sordini -- sordini --version")
+        release.upgrade(replicas=3)
+        self.assertIn("sordini/keep", release.get("pvc data-sordini-3")["metadata"]["annotations"])
+        release.assert_refused("kubectl delete pvc data-sordini-3", replicas=4)
+
     def test_a_release_of_the_previous_chart_needs_no_new_rights(self) -> None:
         self.need_previous()
         release = Release(self)
@@ -233,10 +243,7 @@ class Upgrades(KubernetesTest):
     def test_the_previous_image_works_and_an_unreachable_store_refuses_nothing(self) -> None:
         self.need_previous()
         release = Release(self)
-        release.issue("store")
-        release.secret("keys", {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"})
-        store = {"url": "s3://bucket/prefix", "region": "test", "endpoint": "https://127.0.0.1:1"}
-        store |= {"credentialsSecret": "keys", "caSecret": "store"}
+        store = release.unreachable_store()
         release.upgrade(image=image(PREVIOUS.image), founders=1, replicas=1, tieredStorage=store)
         release.produce()
         release.upgrade(image=image(IMAGE))
