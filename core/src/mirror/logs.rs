@@ -266,7 +266,7 @@ fn read_offloaded(
         cx.local.config.remote.is_enabled && copier.store_waited_ms < port.timing.store_wait_ms;
     let unread_to = match remote.read(from, REMOTE_BYTES, REMOTE_BYTES).0 {
         // A gap in the store is not one of the source.
-        Ok(found) if found.batches.iter().all(|batch| batch.records_count() == 0) => found.next,
+        Ok(found) if found.is_gap => found.next,
         Ok(found) => {
             reader.skip_to(found.next);
             copier.store_waited_ms = 0;

@@ -41,6 +41,8 @@ pub(crate) struct RemoteBatches {
     pub next: Offset,
     /// The aborted transactions among them.
     pub aborted: Vec<Aborted>,
+    /// Whether the batch stands for a chunk that was given up.
+    pub is_gap: bool,
 }
 
 impl<'a> RemoteReads<'a> {
@@ -171,7 +173,7 @@ impl<'a> RemoteReads<'a> {
         let epoch = self.partition.epoch_of(last).map_or(-1, |epoch| epoch as i32);
         let empty = BatchBuilder::new(Codec::None).base_offset(last.wire()).leader_epoch(epoch);
         let batches = vec![empty.build_batch().reaching(next.wire())];
-        RemoteBatches { batches, next, aborted: Vec::new() }
+        RemoteBatches { batches, next, aborted: Vec::new(), is_gap: true }
     }
 
     fn read_chunk(
@@ -209,7 +211,7 @@ impl<'a> RemoteReads<'a> {
         aborted.retain(|one| one.marker >= from && one.first < next);
         aborted.sort_unstable_by_key(|one| one.marker);
         aborted.dedup();
-        Ok(RemoteBatches { batches, next, aborted })
+        Ok(RemoteBatches { batches, next, aborted, is_gap: false })
     }
 
     fn footer(&mut self, chunk: &Chunk) -> Result<Arc<Footer>, Unavailable> {
