@@ -11,9 +11,12 @@ use sordini_admin::store::last_copy::{has_lost_chunks, warn_of_leaving};
 use sordini_core::base::store_status::KEEPS_RECORDS;
 use sordini_core::metadata::is_internal;
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 /// For a request that can meet an election.
 const ATTEMPTS: u32 = 10;
+/// For a pod that a Job has brought back.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Nodes whose replicas the others can take.
 pub struct Departure {
@@ -35,6 +38,10 @@ impl Members {
         self.0.nodes.contains_key(&node)
     }
 
+    fn is_down(&self, node: i32) -> bool {
+        self.0.nodes.get(&node).is_some_and(|member| member.address.is_none())
+    }
+
     /// The members among the pods from `replicas` up to `end`. Nodes outside the chart stay.
     fn surplus(&self, replicas: i32, end: i32) -> Vec<i32> {
         (replicas..end).filter(|node| self.has(*node)).collect()
@@ -50,7 +57,7 @@ impl Members {
                 wide.topic
             );
         }
-        let is_down = |node: &&i32| self.0.nodes[*node].address.is_none() && !nodes.contains(node);
+        let is_down = |node: &&i32| self.is_down(**node) && !nodes.contains(node);
         if let Some(node) = self.0.nodes.keys().find(is_down) {
             bail!("node {node} is down, and cannot take replicas: repair it first");
         }
@@ -82,6 +89,15 @@ fn may_have_last_copy(broker: &BrokerArg, node: i32) -> bool {
         std::thread::sleep(POLL);
     }
     true
+}
+
+/// Gives stopped nodes time to start. The claims of those that do not may be kept.
+fn await_return(broker: &BrokerArg, nodes: &[i32]) {
+    let deadline = Instant::now() + START_TIMEOUT;
+    let are_up = |members: Members| nodes.iter().all(|node| !members.is_down(*node));
+    while !Members::read(broker).is_ok_and(are_up) && Instant::now() < deadline {
+        std::thread::sleep(POLL);
+    }
 }
 
 /// The number of pods that would use all volumes.
@@ -141,7 +157,8 @@ pub fn plan(
 impl Departure {
     pub fn carry_out(self, release: &Release, broker: &BrokerArg) -> Result<()> {
         for claim in release.claims()?.iter().filter(|claim| self.nodes.contains(&claim.node)) {
-            mark(release, claim, json!(self.cluster_id), may_have_last_copy(broker, claim.node))?;
+            let is_kept = claim.is_kept() || may_have_last_copy(broker, claim.node);
+            mark(release, claim, json!(self.cluster_id), is_kept)?;
         }
         // All are marked first, so that few replicas move to a node that leaves too.
         for option in ["--no-wait", "--yes"] {
@@ -188,6 +205,7 @@ pub fn settle(release: &Release, broker: &BrokerArg) -> Result<()> {
     if let Some(last) = nodes.last().copied() {
         // The StatefulSet was applied unprepared. The stop lease has kept the needed nodes running.
         release.scale(last + 1)?;
+        await_return(broker, &nodes);
         members.departure(nodes)?.carry_out(release, broker)?;
     }
     release.scale(replicas)?;
