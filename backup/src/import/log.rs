@@ -512,3 +512,6 @@ impl<'a> Move<'a> {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests;

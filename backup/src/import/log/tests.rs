@@ -1,0 +1,126 @@
+//! Which lost commit markers of partly tiered transactions are written again.
+
+use super::*;
+use crate::cluster::Connection;
+use crate::disk::{Guard, Lock, Mode, Stat};
+use crate::host::{self, Claim, Total};
+use crate::import::kafka::KafkaSegment;
+use sordini_core::chunk::ChunkBuilder;
+use sordini_core::metadata::remote::ChunkName;
+use sordini_log::LogId;
+use sordini_wire::codec::Codec;
+use sordini_wire::error::ErrorCode;
+use std::io::{self, ErrorKind};
+use std::time::Duration;
+
+const PRODUCER: i64 = 7;
+/// Where the chunks end, within a committed transaction of that producer.
+const TIERED_END: u64 = 10;
+
+/// Has no files, and discards what is written.
+struct Sink;
+
+#[rustfmt::skip]
+impl Host for Sink {
+    fn disk(&self) -> &dyn Disk { self }
+    fn now_ms(&self) -> i64 { 0 }
+    fn claim(&self, _: &Path) -> Result<Box<dyn Claim + '_>> { unreachable!() }
+    fn hold(&self, _: &Path) -> Result<Option<Guard>> { unreachable!() }
+    fn elapsed(&self) -> Duration { unreachable!() }
+    fn sleep(&self, _: Duration) { unreachable!() }
+    fn random(&self) -> Result<[u8; 16]> { unreachable!() }
+    fn run(&self, _: usize, _: Total, _: &host::Job<'_>) -> Result<()> { unreachable!() }
+    fn defer_interrupts(&self) { unreachable!() }
+    fn connect(&self, _: &str, _: u16) -> Result<Box<dyn Connection + '_>> { unreachable!() }
+    fn refusal(&self, _: ErrorCode, _: String) -> anyhow::Error { unreachable!() }
+    fn warn(&self, _: &str) { unreachable!() }
+    fn show_time(&self, _: i64) -> String { unreachable!() }
+    fn show_size(&self, _: u64) -> String { unreachable!() }
+}
+
+#[rustfmt::skip]
+impl Disk for Sink {
+    fn open(&self, _: &Path, mode: Mode) -> io::Result<Box<dyn File + '_>> {
+        if mode == Mode::Read { Err(ErrorKind::NotFound.into()) } else { Ok(Box::new(Sink)) }
+    }
+    fn create_dir(&self, _: &Path) -> io::Result<()> { Ok(()) }
+    fn sync_dir(&self, _: &Path) -> io::Result<()> { Ok(()) }
+    fn stat(&self, _: &Path) -> io::Result<Stat> { unreachable!() }
+    fn list(&self, _: &Path) -> io::Result<Vec<String>> { unreachable!() }
+    fn canonical(&self, _: &Path) -> io::Result<PathBuf> { unreachable!() }
+    fn rename(&self, _: &Path, _: &Path) -> io::Result<()> { unreachable!() }
+    fn remove_file(&self, _: &Path) -> io::Result<()> { unreachable!() }
+    fn remove_dir(&self, _: &Path) -> io::Result<()> { unreachable!() }
+    fn lock(&self, _: &Path, _: Lock) -> io::Result<Guard> { unreachable!() }
+}
+
+#[rustfmt::skip]
+impl File for Sink {
+    fn write_at(&self, _: &[u8], _: u64) -> io::Result<()> { Ok(()) }
+    fn sync(&self) -> io::Result<()> { Ok(()) }
+    fn read_at(&self, _: &mut [u8], _: u64) -> io::Result<usize> { unreachable!() }
+    fn set_len(&self, _: u64) -> io::Result<()> { unreachable!() }
+    fn stat(&self) -> io::Result<Stat> { unreachable!() }
+}
+
+fn record(offset: u64) -> BatchBuilder {
+    let mut batch = BatchBuilder::new(Codec::None).base_offset(offset as i64).leader_epoch(0);
+    batch.push(100, None, Some(b"value"), &[]);
+    batch
+}
+
+/// Copies a log that starts with a record of the producer, and has lost the next offset. Returns
+/// how many transactions the copy commits, and how many it aborts.
+fn outcomes(start: u64, sequence: i32, goes_on: bool) -> (usize, usize) {
+    let first = record(start).producer(PRODUCER, 0, sequence).transactional();
+    let batches = [first].into_iter().chain(goes_on.then(|| record(start + 2)));
+    let bytes = Bytes::from_iter(batches.flat_map(BatchBuilder::build));
+    let segment = KafkaSegment {
+        base: start,
+        bytes: bytes.len() as u64,
+        unwritten: vec![(0, bytes)],
+        ..KafkaSegment::default()
+    };
+    let mut from = KafkaLog {
+        end: start + 2 + u64::from(goes_on),
+        segments: vec![segment],
+        lost: Vec::from_iter(Some(start + 1..start + 2)),
+        tiered_commits: TieredCommits { at: TIERED_END, epochs: [(PRODUCER, 0)].into() },
+        ..KafkaLog::default()
+    };
+    let mut chunk = ChunkBuilder::new(1 << 20);
+    chunk.push(record(TIERED_END - 1).build_batch());
+    from.tiered.chunks.push(chunk.finish(ChunkName::default(), 0, Vec::new()).0);
+    from.tiered.end = Offset(TIERED_END);
+    let job = Job {
+        dir: LogDir { name: "orders-0".into(), log: LogId(1) },
+        name: "orders",
+        topic: TopicId::default(),
+        index: 0,
+        from: &from,
+        cut: None,
+        is_compacted: false,
+        is_rewound: false,
+        was_copy: false,
+    };
+    let (data, course) = (Path::new("data"), Course::default());
+    let moved = copy_from(&Sink, &job, &from, data, Earlier::default(), &course).unwrap();
+    assert!(moved.ended.iter().all(|ended| *ended == (PRODUCER, start, Marker::Commit)));
+    assert_eq!(moved.saved.transactions.open().count(), 0);
+    (moved.ended.len(), moved.doubted.len())
+}
+
+#[test]
+fn a_transaction_that_goes_on_from_the_chunks_is_committed() {
+    for goes_on in [true, false] {
+        assert_eq!(outcomes(TIERED_END, 1, goes_on), (1, 0), "{goes_on}");
+    }
+}
+
+#[test]
+fn a_transaction_that_may_be_a_later_one_is_aborted() {
+    for goes_on in [true, false] {
+        assert_eq!(outcomes(TIERED_END + 5, 1, goes_on), (0, 1), "a later start, {goes_on}");
+        assert_eq!(outcomes(TIERED_END, 0, goes_on), (0, 1), "a first sequence, {goes_on}");
+    }
+}
