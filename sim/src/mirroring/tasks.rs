@@ -14,7 +14,7 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 
 /// How long a task may take without faults.
-const PATIENCE: Nanos = 60 * SECOND;
+pub(super) const PATIENCE: Nanos = 60 * SECOND;
 
 /// Holds both clusters while the tasks are polled.
 pub(crate) type Shared = RefCell<Option<Box<Pair>>>;

@@ -5,8 +5,9 @@ mod reader;
 use super::Side;
 use super::client::{Client, Server, TRANSACTION, checked};
 use super::history::{CONSUMED, LATE, LEDGERS, Place, Sent, TABLE, TRIMMED};
-use super::tasks::Task;
+use super::tasks::{PATIENCE, Task};
 use crate::failure::Failure;
+use crate::heap::MS;
 use crate::load::wire;
 use crate::scenario::Ending;
 use bytes::Bytes;
@@ -142,6 +143,16 @@ async fn send(
     }
 }
 
+/// Between two writes. With the slowest disks, the source can outrun its copy for good, so the
+/// producers are throttled once the operator has used half of its patience.
+async fn pause(client: &Client<'_>, ms: u64) {
+    let is_throttled = client.with(|pair| {
+        pair.healed_at.is_some_and(|at| at + PATIENCE / 2 < pair.now)
+            && pair.has(|scenario| scenario.pace.disk >= 5 * MS)
+    });
+    client.sleep(if is_throttled { 10 * ms } else { ms }).await;
+}
+
 /// An `is_early` producer moves before the cut-over, and retries. The others try the old cluster
 /// for a while after it.
 async fn produce(mut client: Client<'_>, places: &[Place], is_early: bool) -> Result<(), Failure> {
@@ -153,7 +164,7 @@ async fn produce(mut client: Client<'_>, places: &[Place], is_early: bool) -> Re
     client.pair().history.producers += 1;
     let mut session: Option<Session> = None;
     while !client.pair().history.is_over {
-        client.sleep(50).await;
+        pause(&client, 50).await;
         let side = side_of(&client);
         // A producer that keeps running takes its ID and sequences along.
         if let Some(moved) = session.take_if(|session| session.side != side) {
@@ -182,7 +193,7 @@ async fn transact(mut client: Client<'_>) -> Result<(), Failure> {
     // After a failure, the next session aborts what the last one has left open.
     let (mut session, mut unfinished): (Option<Session>, Option<Side>) = (None, None);
     loop {
-        client.sleep(60).await;
+        pause(&client, 60).await;
         let (home, is_over, is_lost) = client
             .with(|pair| (pair.history.home, pair.history.is_over, pair.calls.is_source_lost));
         unfinished.take_if(|side| *side == Side::Old && is_lost);
