@@ -134,7 +134,7 @@ impl World {
                 {
                     (began, stable_since) = (self.now, self.now);
                 }
-                Some(Err((_, what))) if self.free_named_disks(&what) => {
+                Some(Err((_, what))) if self.free_named_disks(&what, applied) => {
                     (began, stable_since) = (self.now, self.now);
                 }
                 Some(Err((check, what))) if is_late => {
@@ -154,10 +154,15 @@ impl World {
         Ok(None)
     }
 
-    /// The operator is told to check a node's free space, and finds none. Returns whether.
-    fn free_named_disks(&mut self, explanation: &str) -> bool {
+    /// The operator is told to check a node's free space, or to start a node whose log then says
+    /// that it has none. Returns whether a disk was freed.
+    fn free_named_disks(&mut self, explanation: &str, applied: &[Action]) -> bool {
         let mut full = self.exhausted_disks();
-        full.retain(|id| explanation.contains(&format!("node {id} stores nothing")));
+        full.retain(|id| {
+            explanation.contains(&format!("node {id} stores nothing"))
+                || applied.contains(&Action::StartNode)
+                    && self.nodes[*id as usize].starts_without_space()
+        });
         full.iter().for_each(|id| self.nodes[*id as usize].platter.capacity += 1 << 50);
         !full.is_empty()
     }
