@@ -187,10 +187,20 @@ impl World {
         let nodes = majority.0.iter().map(|id| self.nodes[*id as usize].shard.node());
         let partitions = nodes.filter_map(|node| node.partitions().get(&log));
         let voters = partitions.filter(|p| damage::is_voter(&p.replicated.replica));
-        let known = voters.map(|p| p.lacks().map_or(p.replicated.replica.high_watermark(), |_| 0));
+        let known =
+            voters.clone().map(|p| p.lacks().map_or(p.replicated.replica.high_watermark(), |_| 0));
         let from = known.min().unwrap_or(0);
+        // A leader that lacks producer state sends no snapshot while an absent voter may have it.
+        let start = voters.clone().filter(|p| p.lacks().is_some()).map(|p| p.start()).max();
+        let ends = voters.clone().filter(|p| p.lacks().is_none()).map(|p| p.end());
+        let needs_snapshot = ends.max().zip(start).is_some_and(|(end, start)| end < start)
+            && voters.clone().any(|p| {
+                let mut all = p.replicated.replica.hard().configuration.voters.iter();
+                all.any(|id| !majority.0.contains(&(id.node.0 as u32)))
+            });
         !self.has_harmed_a_disk()
-            || !damage::is_irreparable(&self.healthy_replicas(majority, log), from)
+            || !needs_snapshot
+                && !damage::is_irreparable(&self.healthy_replicas(majority, log), from)
     }
 
     /// How long a failover may take with the faults that are active. A node that is down is noticed
