@@ -444,7 +444,8 @@ fn is_guarded(replicas: &Replicas, cx: &Context<'_, '_>) -> bool {
 /// Whether the manifest lists a chunk, and the replica has some of its records.
 fn is_needed(replicas: &Replicas, log: LogId, check: Check) -> bool {
     let Object::Chunk(place, chunk) = check.object else { return false };
-    let manifest = replicas.metadata.manifest(place).filter(|m| m.object(chunk.name).is_some());
-    let own = replicas.local_records(log).zip(manifest);
-    own.is_some_and(|((_, own), m)| own.start.max(m.start) < chunk.next.min(own.end))
+    let Some(manifest) = replicas.metadata.manifest(place) else { return false };
+    // The chunk ends earlier once its last records have been uploaded again.
+    let own = replicas.local_records(log).zip(manifest.object(chunk.name));
+    own.is_some_and(|((_, own), listed)| own.start.max(manifest.start) < listed.next.min(own.end))
 }
