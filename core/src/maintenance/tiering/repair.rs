@@ -164,7 +164,7 @@ impl Tiering {
     ) {
         let own = &mut self.rechecks;
         let check = own.reading.remove(&log).expect("it waits for its read");
-        let Object::Chunk(place, chunk) = check.object else {
+        let Object::Chunk(place, chunk) = check.object.as_listed(&replicas.metadata) else {
             unreachable!("only chunks are read")
         };
         let is_listed =

@@ -190,7 +190,9 @@ impl Tiering {
     ) {
         let own = &mut self.last_copies.asides;
         let (id, check) = own.reading.take().expect("it waits for its read");
-        let Object::Chunk(_, chunk) = check.object else { unreachable!("only chunks are read") };
+        let Object::Chunk(_, chunk) = check.object.as_listed(&replicas.metadata) else {
+            unreachable!("only chunks are read")
+        };
         let audit = own.audits.get_mut(&id).expect("it was reading");
         match check.judge(result) {
             Finding::Suspect(again) | Finding::Unknown(again) => own.read(replicas, id, again),

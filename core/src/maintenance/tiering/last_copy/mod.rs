@@ -339,7 +339,9 @@ impl LastCopies {
     ) -> Option<Object> {
         let (check, now) = (self.reading.remove(&log).expect("it waits for its read"), cx.now());
         let audit = self.audits.get_mut(&log)?;
-        let Object::Chunk(_, chunk) = check.object else { unreachable!("only chunks are read") };
+        let Object::Chunk(_, chunk) = check.object.as_listed(&replicas.metadata) else {
+            unreachable!("only chunks are read")
+        };
         match (check.judge(result), &mut audit.loss) {
             _ if !is_needed(replicas, log, check) => {}
             (_, Some(Loss { check: failed, .. }))

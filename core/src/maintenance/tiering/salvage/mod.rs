@@ -51,6 +51,8 @@ enum Step {
 #[derive(Clone, Debug)]
 struct Outcome {
     valid_until: Mono,
+    /// Where the lost chunk ended. It shrinks if its last records are uploaded again.
+    end: Offset,
     /// By base offset, the longest first. They may overlap.
     remnants: Vec<Chunk>,
     /// Why the store may have more records than the remnants.
@@ -192,6 +194,7 @@ impl Tiering {
         let (manifest, lost) = listed(metadata, id).expect("the caller has checked that");
         let mut outcome = Outcome {
             valid_until: valid_until(cx),
+            end: lost.next,
             remnants: Vec::new(),
             doubt: None,
             is_rebuilt: false,
@@ -273,7 +276,8 @@ impl Tiering {
             }
             return Remains::Unknown;
         }
-        match self.salvage.outcomes.get(&id).filter(|old| now < old.valid_until) {
+        let is_current = |old: &&Outcome| now < old.valid_until && old.end == chunk.next;
+        match self.salvage.outcomes.get(&id).filter(is_current) {
             Some(outcome) if outcome.is_rebuilt && !is_lost => Remains::Rebuilt,
             Some(outcome) if outcome.is_rebuilt && is_checked => Remains::Unknown,
             Some(outcome) => {

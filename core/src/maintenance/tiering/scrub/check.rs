@@ -2,8 +2,8 @@
 
 use super::View;
 use crate::chunk::Footer;
-use crate::metadata::PartitionId;
 use crate::metadata::remote::{Chunk, CutHeader};
+use crate::metadata::{Metadata, PartitionId};
 use crate::seam::store::{StoreErrorKind, StoreOk, StoreRequest, StoreResult};
 
 /// An object counts as lost once so many reads or listings in a row have missed it.
@@ -99,6 +99,13 @@ impl Object {
                 metadata.manifest(*place).and_then(|m| m.object(chunk.name)).is_some()
             }
         }
+    }
+
+    /// A chunk as it is listed now. It ends earlier once its last records are uploaded again.
+    pub fn as_listed(self, metadata: &Metadata) -> Object {
+        let Object::Chunk(place, chunk) = self else { return self };
+        let listed = metadata.manifest(place).and_then(|manifest| manifest.object(chunk.name));
+        Object::Chunk(place, *listed.unwrap_or(&chunk))
     }
 
     /// Whether the next point can do without it.

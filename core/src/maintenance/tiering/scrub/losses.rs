@@ -77,7 +77,8 @@ impl Losses {
     ) -> Vec<store_status::Finding> {
         let needed = self.by_key.values().filter(|loss| loss.check.object.is_needed(view));
         let describe = |loss: &Loss| {
-            let (Object::Tail(place, chunk) | Object::Chunk(place, chunk)) = loss.object(view)
+            let (Object::Tail(place, chunk) | Object::Chunk(place, chunk)) =
+                loss.check.object.as_listed(view.metadata)
             else {
                 return None;
             };
@@ -160,19 +161,12 @@ impl Losses {
 }
 
 impl Loss {
-    /// A chunk as it is listed now: its last records may have been uploaded again.
-    fn object(&self, view: View<'_>) -> Object {
-        let Object::Chunk(place, chunk) = self.check.object else { return self.check.object };
-        let listed = view.metadata.manifest(place).and_then(|manifest| manifest.object(chunk.name));
-        Object::Chunk(place, *listed.unwrap_or(&chunk))
-    }
-
     fn cause(&self) -> String {
         format!("{} is {}", self.check.object.key(), self.damage)
     }
 
     fn describe(&self, view: View<'_>) -> String {
-        let (object, cause) = (self.object(view), self.cause());
+        let (object, cause) = (self.check.object.as_listed(view.metadata), self.cause());
         let (place, chunk) = match object {
             Object::Tail(place, chunk) | Object::Chunk(place, chunk)
                 if !object.is_replaceable(view) =>
