@@ -130,10 +130,17 @@ pub fn plan(
         for claim in reused.filter(|claim| claim.is_bound() && stays(claim)) {
             // These may be the very nodes that the quorum lacks.
             let Ok(members) = Members::read(broker) else { break };
+            let caution = match claim.is_kept() {
+                true => format!(
+                    ". That volume {KEEPS_RECORDS}: copy it before, if `sordini store status` \
+                     shows lost chunks or an outage"
+                ),
+                false => String::new(),
+            };
             ensure!(
                 members.has(claim.node),
                 "node {} has left the cluster, and cannot return with its old volume: first run \
-                 `kubectl delete pvc {}`",
+                 `kubectl delete pvc {}`{caution}",
                 claim.node,
                 claim.object.name()
             );

@@ -206,7 +206,7 @@ class Upgrades(KubernetesTest):
         release.until("! k exec sordini-3 -c sordini -- sordini --version")
         release.upgrade(replicas=3)
         self.assertIn("sordini/keep", release.get("pvc data-sordini-3")["metadata"]["annotations"])
-        release.assert_refused("kubectl delete pvc data-sordini-3", replicas=4)
+        release.assert_refused("data-sordini-3`. That volume may have the last copy", replicas=4)
 
     def test_a_release_of_the_previous_chart_needs_no_new_rights(self) -> None:
         self.need_previous()
