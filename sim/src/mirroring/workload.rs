@@ -148,7 +148,7 @@ async fn send(
 async fn pause(client: &Client<'_>, ms: u64) {
     let is_throttled = client.with(|pair| {
         pair.healed_at.is_some_and(|at| at + PATIENCE / 2 < pair.now)
-            && pair.has(|scenario| scenario.pace.disk >= 5 * MS)
+            && pair.scenario(pair.history.home.other()).is_some_and(|copy| copy.pace.disk >= 5 * MS)
     });
     client.sleep(if is_throttled { 10 * ms } else { ms }).await;
 }

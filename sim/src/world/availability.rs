@@ -191,13 +191,11 @@ impl World {
             voters.clone().map(|p| p.lacks().map_or(p.replicated.replica.high_watermark(), |_| 0));
         let from = known.min().unwrap_or(0);
         // A leader that lacks producer state sends no snapshot while an absent voter may have it.
-        let start = voters.clone().filter(|p| p.lacks().is_some()).map(|p| p.start()).max();
-        let ends = voters.clone().filter(|p| p.lacks().is_none()).map(|p| p.end());
-        let needs_snapshot = ends.max().zip(start).is_some_and(|(end, start)| end < start)
-            && voters.clone().any(|p| {
-                let mut all = p.replicated.replica.hard().configuration.voters.iter();
-                all.any(|id| !majority.0.contains(&(id.node.0 as u32)))
-            });
+        let needs_snapshot = voters.clone().filter(|p| p.lacks().is_some()).any(|leader| {
+            let mut all = leader.replicated.replica.hard().configuration.voters.iter();
+            voters.clone().filter(|p| p.end() >= leader.start()).count() == 1
+                && all.any(|id| !majority.0.contains(&(id.node.0 as u32)))
+        });
         !self.has_harmed_a_disk()
             || !needs_snapshot
                 && !damage::is_irreparable(&self.healthy_replicas(majority, log), from)

@@ -161,6 +161,7 @@ impl World {
         full.retain(|id| {
             explanation.contains(&format!("node {id} stores nothing"))
                 || applied.contains(&Action::StartNode)
+                    && explanation.contains(&format!(r#""node":{id},"#))
                     && self.nodes[*id as usize].starts_without_space()
         });
         full.iter().for_each(|id| self.nodes[*id as usize].platter.capacity += 1 << 50);
