@@ -10,7 +10,7 @@ use sordini_log::{LogId, Mono};
 /// With short intervals, a stall must still outlast an election or a repeated Append, ms.
 const STALL_MS_MIN: u64 = 3000;
 
-/// The version of a replica set, and the end of its slowest learner if that has responded.
+/// The version of a replica set, and the end of its slowest learner.
 type Position = (u64, Option<u64>);
 
 /// By log with learners: how far they have come, and when.
@@ -48,9 +48,10 @@ impl StalledCopies {
             return self.stands_still(log, position, config, now);
         }
         let learners = replica.followers().iter().filter(|f| members.learners.contains(&f.id));
-        let slowest = learners.min_by_key(|learner| learner.ack.held);
+        let slowest = learners.min_by_key(|learner| (learner.ack.held, learner.next));
         let Some(slowest) = slowest.filter(|_| partition.leads().is_some()) else { return false };
-        let position = (members.version, slowest.ack.held);
+        // It acknowledges nothing until it has reached the start of this leader's epoch.
+        let position = (members.version, slowest.ack.held.or(Some(slowest.next)));
         let is_complete = slowest.ack.held >= Some(replica.high_watermark());
         if is_complete || throttle.holds(log, slowest.id) && !is_corrupt {
             self.0.remove(&log);
