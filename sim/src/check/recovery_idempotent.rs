@@ -19,7 +19,7 @@ pub const ROW: Check = Check {
     check,
 };
 
-/// A wall clock that was so far ahead may have had producers expire.
+/// Wall clocks that were so far apart may have had producers expire.
 const EXPIRY_MS: i64 = 3_600_000;
 
 /// Whether each life knew what the one before knew, and whether what is read then is what was read.
@@ -28,7 +28,8 @@ fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String
         for (n, pair) in births.lives.windows(2).enumerate() {
             let [(before, a), (after, b)] = pair else { unreachable!("windows of two") };
             let live = *before == RestartSnapshots::AT_REST;
-            let may_expire = ledger.ahead_ms >= EXPIRY_MS || ledger.expiry.producers_ms.is_some();
+            let may_expire = ledger.ahead_ms + ledger.behind_ms >= EXPIRY_MS
+                || ledger.expiry.producers_ms.is_some();
             let producers = !births.misread && !may_expire;
             let found =
                 match looks.excuses(live && births.harmed) {
