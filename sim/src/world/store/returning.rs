@@ -173,7 +173,8 @@ impl World {
             let must_keep = || {
                 can_read
                     || must_wait
-                    || named.as_ref() == Some(key)
+                    // It may find the loss only after it has set the records aside.
+                    || named.as_ref() == Some(key) && !self.is_set_aside(*log, &deleted)
                     || known.contains(key) && self.is_reported(key, at)
             };
             let could_know = (is_listed || is_ahead && must_wait) && !self.is_keyless(id);
