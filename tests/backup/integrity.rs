@@ -88,6 +88,28 @@ fn a_partition_whose_only_file_was_skipped_is_empty_and_usable() {
 }
 
 #[test]
+fn a_corrupt_batch_length_does_not_cost_the_rest_of_its_segment() {
+    let dir = scratch();
+    let data = dir.path().join("data");
+    let shell = Shell::new(&data);
+    // Each batch after the first gets an index entry.
+    (0..4).for_each(|_| _ = shell.fed("produce t", &format!("{}\n", "x".repeat(5000))));
+    shell.broker.stop();
+    let path = data.join("t-0/00000000000000000000.log");
+    let intact = fs::read(&path).expect("a segment");
+    let second = 12 + u32::from_be_bytes(intact[8..12].try_into().unwrap()) as usize;
+    for length in [0_u32, 100, 1 << 30] {
+        let mut bytes = intact.clone();
+        bytes[second + 8..][..4].copy_from_slice(&length.to_be_bytes());
+        fs::write(&path, bytes).expect("written");
+        let new = dir.path().join(format!("new-{length}"));
+        assert!(!run("restore", &data, &new, &[]).status.success(), "{length}");
+        ok(&run("restore", &data, &new, &["--skip-damaged"]));
+        assert_eq!(Shell::new(&new).ok("consume t --format %o,"), "0,2,3,", "{length}");
+    }
+}
+
+#[test]
 fn throttles_and_join_hosts_are_skipped_and_listed() {
     let dir = scratch();
     let [data, first, second] = ["data", "first", "second"].map(|name| dir.path().join(name));

@@ -11,6 +11,10 @@ use std::sync::atomic::Ordering::Relaxed;
 
 /// How much is read at a time, but for a larger batch.
 const PIECE_BYTES: usize = 4 << 20;
+/// The same right after damage, which may go on.
+const RESUMED_BYTES: usize = 16 << 10;
+/// The size of an entry of an offset index: a relative offset and a position.
+const INDEX_ENTRY_BYTES: usize = 8;
 
 /// Where a batch was found.
 #[derive(Clone, Copy)]
@@ -95,12 +99,27 @@ impl<'a> Reader<'a, '_> {
             return Ok(self.damaged(from, "the file is missing"));
         }
         let (mut bytes, mut at, mut wanted) = (Vec::new(), from.position, PIECE_BYTES);
-        let mut known = self.damage.len();
-        while at < from.bytes {
+        let (mut known, mut index) = (self.damage.len(), None);
+        // Damage that hides where the next batch begins, and the last position that it covers.
+        let mut broken: Option<(String, u64)> = None;
+        'pieces: while at < from.bytes {
             ensure!(!self.course.is_over.load(Relaxed), "cancelled");
+            if let Some((what, last)) = broken.take() {
+                // One line is enough for damage that spans many index entries.
+                if self.damage.len() == known.max(self.passed) {
+                    let _ = self.damaged(from, &what);
+                }
+                let positions: &Vec<u64> = index.get_or_insert_with(|| indexed(disk, from));
+                let Some(next) = positions.get(positions.partition_point(|at| *at <= last)) else {
+                    return Ok(ControlFlow::Continue(()));
+                };
+                self.course.done.fetch_add(next - at, Relaxed);
+                (at, wanted, self.due) = (*next, RESUMED_BYTES, None);
+            }
             bytes.resize(wanted.min((from.bytes - at) as usize), 0);
             if let Err(error) = fill(file.as_deref(), from, at, &mut bytes) {
-                return Ok(self.damaged(from, &format!("from byte {at} on: {error}")));
+                broken = Some((format!("from byte {at} on: {error}"), at + bytes.len() as u64 - 1));
+                continue;
             }
             let mut batches = walk(&bytes);
             let mut place = at;
@@ -108,7 +127,8 @@ impl<'a> Reader<'a, '_> {
                 let batch = match placed {
                     Ok(placed) => placed.batch,
                     Err(error) => {
-                        return Ok(self.damaged(from, &format!("from byte {place} on: {error}")));
+                        broken = Some((format!("from byte {place} on: {error}"), place));
+                        continue 'pieces;
                     }
                 };
                 let (base, position) = (batch.base_offset() as u64, place);
@@ -141,7 +161,8 @@ impl<'a> Reader<'a, '_> {
             if done == 0 && at + bytes.len() as u64 == from.bytes {
                 // A file that was made longer in advance ends with zeroes.
                 if bytes.iter().any(|byte| *byte != 0) {
-                    return Ok(self.damaged(from, &format!("truncated at byte {at}")));
+                    broken = Some((format!("truncated at byte {at}"), at));
+                    continue;
                 }
                 break;
             }
@@ -149,7 +170,7 @@ impl<'a> Reader<'a, '_> {
             at += done as u64;
             wanted = if done == 0 { 2 * wanted } else { PIECE_BYTES };
         }
-        Ok(match from.next.filter(|_| self.damage.len() == known) {
+        Ok(match from.next.filter(|_| self.damage.len() == known.max(self.passed)) {
             Some(next) => self.damaged(from, &format!("ends at offset {}, not {next}", self.next)),
             None => ControlFlow::Continue(()),
         })
@@ -190,6 +211,17 @@ impl<'a> Reader<'a, '_> {
         let end = from.next.filter(|end| next as u64 > *end)?;
         Some(format!("got offsets {base} to {next}, but the file ends at offset {end}"))
     }
+}
+
+/// The positions in a segment's offset index, ascending. They are hints, and may be wrong.
+pub fn indexed(disk: &dyn Disk, segment: &KafkaSegment) -> Vec<u64> {
+    let index = disk.read(&segment.path.with_extension("index")).unwrap_or_default();
+    let entries = index.as_chunks::<INDEX_ENTRY_BYTES>().0.iter();
+    let positions = entries.map(|entry| u64::from_be_bytes(*entry) & u64::from(u32::MAX));
+    // The index of an active segment ends in zeroes.
+    let mut positions = Vec::from_iter(positions.filter(|at| (1..segment.bytes).contains(at)));
+    positions.sort_unstable();
+    positions
 }
 
 /// The bytes of a segment from `at` on. Those that neither file nor journal has are zeroes.

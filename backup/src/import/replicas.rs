@@ -14,9 +14,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
-/// The size of an entry of Kafka's offset index: a relative offset and a position.
-const INDEX_ENTRY_BYTES: usize = 8;
-
 /// The most recent of Kafka's replicas, with the rest as its [`KafkaLog::others`].
 pub fn choose(disk: &dyn Disk, mut replicas: Vec<KafkaLog>) -> Result<KafkaLog> {
     if replicas.len() > 1 {
@@ -42,7 +39,7 @@ fn reach(disk: &dyn Disk, log: &KafkaLog) -> Result<(Option<u32>, u64)> {
     let mut is_torn = false;
     if let Some(last) = log.segments.iter().rfind(|segment| segment.bytes > 0) {
         // The index is only a shortcut, and may be wrong itself.
-        for position in last_indexed(disk, last).into_iter().chain([0]) {
+        for position in batches::indexed(disk, last).pop().into_iter().chain([0]) {
             let segments = vec![KafkaSegment { position, ..last.clone() }];
             let (tail, mut found) = (KafkaLog { segments, ..KafkaLog::default() }, None);
             let damage = batches::read(disk, &tail, &Course::default(), &mut |batch, _| {
@@ -57,15 +54,6 @@ fn reach(disk: &dyn Disk, log: &KafkaLog) -> Result<(Option<u32>, u64)> {
         }
     }
     Ok((log.epoch.map(|(epoch, _)| epoch).or(epoch), if is_torn { u64::MAX } else { end }))
-}
-
-/// The position of the last batch in a segment's offset index.
-fn last_indexed(disk: &dyn Disk, segment: &KafkaSegment) -> Option<u64> {
-    let index = disk.read(&segment.path.with_extension("index")).ok()?;
-    let positions = index.as_chunks::<INDEX_ENTRY_BYTES>().0.iter();
-    let mut positions = positions.map(|entry| u64::from_be_bytes(*entry) & u64::from(u32::MAX));
-    // The index of an active segment ends in zeroes.
-    positions.rfind(|position| (1..segment.bytes).contains(position))
 }
 
 /// Consecutive intact batches of one file.
