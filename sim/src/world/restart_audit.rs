@@ -157,9 +157,12 @@ impl Node {
         let derived = |partition: &Partition| {
             let (start, end, transactions) =
                 (partition.start(), partition.end(), &partition.transactions);
-            // A new process claims its manifests at once, and may die before that is committed.
-            let is_claiming = partition.log == LogId::METADATA && node.config().remote.is_enabled;
-            let end = if is_claiming { partition.high_watermark() } else { end };
+            // A new process may die before its first metadata are committed, such as the claims of
+            // its manifests. A single broker is its own controller at once.
+            let writes_at_once =
+                node.config().remote.is_enabled || !partition.replicated.is_shared();
+            let is_writing = partition.log == LogId::METADATA && writes_at_once;
+            let end = if is_writing { partition.high_watermark() } else { end };
             let first = |id| Some((id, transactions.first_of(id)?.max(start).0));
             let aborted = transactions.aborted.between(start, end);
             let history = partition.replicated.replica.log().history().entries().iter();
