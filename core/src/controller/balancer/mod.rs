@@ -98,7 +98,7 @@ impl View<'_> {
         self.leader(partition.log).or_else(|| {
             let node = self.metadata.sole_source(partition)?.node;
             // Without a replacement to copy to, a shrink needs the lost replica's vote.
-            let is_stuck = partition.target[..] == [node] && partition.members.incoming.is_empty();
+            let is_stuck = self.metadata.lacks_replacement(partition);
             (self.balancer.watch.of(node).is_up && !is_stuck).then_some(node)
         })
     }

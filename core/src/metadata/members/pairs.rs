@@ -43,6 +43,15 @@ impl Metadata {
         Some(self.keeping_copies(now, now.retire(is_gone, |id| replacements[&id])?))
     }
 
+    /// Whether a reassignment adds too few nodes for [`Metadata::without_lost_node`].
+    pub(crate) fn lacks_replacement(&self, partition: &Partition) -> bool {
+        let (now, target) = (&partition.members, &partition.target);
+        let next = if now.incoming.is_empty() { &now.voters } else { &now.incoming };
+        let is_gone = |id: &&ReplicaId| self.balance.is_lost(id.node) && !target.contains(&id.node);
+        let spares = target.iter().filter(|node| next.iter().all(|id| id.node != **node));
+        !target.is_empty() && spares.count() < next.iter().filter(is_gone).count()
+    }
+
     /// The members with a returned replica back in the place of its unfinished replacement, so
     /// that the partition need not wait for the copy.
     pub(crate) fn with_returned_node(
