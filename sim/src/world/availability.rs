@@ -209,6 +209,8 @@ impl World {
         let is_clean = names.all(|name| CLEAN_FAULTS.contains(&name))
             && !self.has_harmed_a_disk()
             && !self.may_have_lost_replicas()
+            // A report of a lost chunk counts for seconds after the object is back.
+            && self.nodes_with_last_copy().next().is_none()
             && self.nodes.iter().all(|n| n.slow_until <= self.now && n.short_of_space_at.is_none());
         let within = self.scenario.checks.available_within;
         if is_clean { within.min(CLEAN_FAILOVER) } else { within }
