@@ -98,7 +98,7 @@ fn a_corrupt_batch_length_does_not_cost_the_rest_of_its_segment() {
     let path = data.join("t-0/00000000000000000000.log");
     let intact = fs::read(&path).expect("a segment");
     let second = 12 + u32::from_be_bytes(intact[8..12].try_into().unwrap()) as usize;
-    for length in [0_u32, 100, 1 << 30] {
+    for length in [0_u32, 100, 12_000, 1 << 30] {
         let mut bytes = intact.clone();
         bytes[second + 8..][..4].copy_from_slice(&length.to_be_bytes());
         fs::write(&path, bytes).expect("written");

@@ -5,6 +5,7 @@ use crate::disk::{Disk, File, Mode};
 use crate::host::Course;
 use anyhow::{Context, Result, ensure};
 use sordini_wire::batch::{BatchView, walk};
+use std::cell::LazyCell;
 use std::io::{self, ErrorKind};
 use std::ops::ControlFlow;
 use std::sync::atomic::Ordering::Relaxed;
@@ -99,9 +100,12 @@ impl<'a> Reader<'a, '_> {
             return Ok(self.damaged(from, "the file is missing"));
         }
         let (mut bytes, mut at, mut wanted) = (Vec::new(), from.position, PIECE_BYTES);
-        let (mut known, mut index) = (self.damage.len(), None);
-        // Damage that hides where the next batch begins, and the last position that it covers.
+        let (mut known, index) = (self.damage.len(), LazyCell::new(|| indexed(disk, from)));
+        let after = |place: u64| index[..].get(index.partition_point(|at| *at <= place)).copied();
+        // Damage that hides where the next batch begins, and its position.
         let mut broken: Option<(String, u64)> = None;
+        // The end of a piece that could not be read, and is read again in small ones.
+        let mut suspect_to = 0;
         'pieces: while at < from.bytes {
             ensure!(!self.course.is_over.load(Relaxed), "cancelled");
             if let Some((what, last)) = broken.take() {
@@ -109,16 +113,18 @@ impl<'a> Reader<'a, '_> {
                 if self.damage.len() == known.max(self.passed) {
                     let _ = self.damaged(from, &what);
                 }
-                let positions: &Vec<u64> = index.get_or_insert_with(|| indexed(disk, from));
-                let Some(next) = positions.get(positions.partition_point(|at| *at <= last)) else {
+                let Some(next) = after(last) else {
                     return Ok(ControlFlow::Continue(()));
                 };
                 self.course.done.fetch_add(next - at, Relaxed);
-                (at, wanted, self.due) = (*next, RESUMED_BYTES, None);
+                (at, wanted, self.due) = (next, RESUMED_BYTES, None);
             }
             bytes.resize(wanted.min((from.bytes - at) as usize), 0);
             if let Err(error) = fill(file.as_deref(), from, at, &mut bytes) {
-                broken = Some((format!("from byte {at} on: {error}"), at + bytes.len() as u64 - 1));
+                match at < suspect_to || bytes.len() <= RESUMED_BYTES {
+                    true => broken = Some((format!("from byte {at} on: {error}"), at)),
+                    false => (suspect_to, wanted) = (at + bytes.len() as u64, RESUMED_BYTES),
+                }
                 continue;
             }
             let mut batches = walk(&bytes);
@@ -138,6 +144,11 @@ impl<'a> Reader<'a, '_> {
                 }
                 if let Some(what) = self.wrong(&batch, from, position) {
                     let _ = self.damaged(from, &format!("the batch at byte {position}: {what}"));
+                    // Its length may be what is corrupt.
+                    if batch.check_crc().is_err() && after(position).is_some_and(|at| at < place) {
+                        broken = Some((what, position));
+                        continue 'pieces;
+                    }
                     continue;
                 }
                 // Whatever precedes this batch was deleted, so its damage loses nothing.
@@ -168,7 +179,8 @@ impl<'a> Reader<'a, '_> {
             }
             self.course.done.fetch_add(done as u64, Relaxed);
             at += done as u64;
-            wanted = if done == 0 { 2 * wanted } else { PIECE_BYTES };
+            let piece = if at < suspect_to { RESUMED_BYTES } else { PIECE_BYTES };
+            wanted = if done == 0 { 2 * wanted } else { piece };
         }
         Ok(match from.next.filter(|_| self.damage.len() == known.max(self.passed)) {
             Some(next) => self.damaged(from, &format!("ends at offset {}, not {next}", self.next)),
@@ -213,11 +225,12 @@ impl<'a> Reader<'a, '_> {
     }
 }
 
-/// The positions in a segment's offset index, ascending. They are hints, and may be wrong.
+/// The positions in a segment's offset index and runs, ascending. They are hints, and may be wrong.
 pub fn indexed(disk: &dyn Disk, segment: &KafkaSegment) -> Vec<u64> {
     let index = disk.read(&segment.path.with_extension("index")).unwrap_or_default();
     let entries = index.as_chunks::<INDEX_ENTRY_BYTES>().0.iter();
     let positions = entries.map(|entry| u64::from_be_bytes(*entry) & u64::from(u32::MAX));
+    let positions = positions.chain(segment.runs.iter().map(|run| run.position));
     // The index of an active segment ends in zeroes.
     let mut positions = Vec::from_iter(positions.filter(|at| (1..segment.bytes).contains(at)));
     positions.sort_unstable();
