@@ -49,7 +49,9 @@ impl Metadata {
         let next = if now.incoming.is_empty() { &now.voters } else { &now.incoming };
         let is_gone = |id: &&ReplicaId| self.balance.is_lost(id.node) && !target.contains(&id.node);
         let spares = target.iter().filter(|node| next.iter().all(|id| id.node != **node));
-        !target.is_empty() && spares.count() < next.iter().filter(is_gone).count()
+        // A node that is leaving gets a replacement, which then serves as well.
+        let may_grow = target.len() > 1 && target.iter().any(|node| self.is_leaving(*node));
+        !target.is_empty() && !may_grow && spares.count() < next.iter().filter(is_gone).count()
     }
 
     /// The members with a returned replica back in the place of its unfinished replacement, so
