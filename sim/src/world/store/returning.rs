@@ -173,8 +173,7 @@ impl World {
             let must_keep = || {
                 can_read
                     || must_wait
-                    // It may find the loss only after it has set the records aside.
-                    || named.as_ref() == Some(key) && !self.is_set_aside(*log, &deleted)
+                    || named.as_ref() == Some(key)
                     || known.contains(key) && self.is_reported(key, at)
             };
             let could_know = (is_listed || is_ahead && must_wait) && !self.is_keyless(id);
@@ -199,7 +198,10 @@ impl World {
         self.looks.entry(KEPT).or_default().judge();
         if !can_read {
             let detail = self.nodes[id as usize].shard.node().store_status(Mono(0)).detail;
-            named = lost.keys().find(|key| detail.contains(*key)).cloned().or(named);
+            // It may find the loss only after it has set the records aside, and is going on.
+            let waiting = lost.iter().filter(|(_, (log, _))| asides.iter().all(|a| a.id.0 != *log));
+            named =
+                waiting.map(|(key, _)| key).find(|key| detail.contains(*key)).cloned().or(named);
         }
         self.store.returned.insert(id, Returned { at, lost, known, named, logs, asides });
         Ok(())
