@@ -11,4 +11,6 @@ pub struct Balance {
     pub shifted_at: Nanos,
     /// Whether an operator's pause is in effect, which must end before the cluster can settle.
     pub is_paused: bool,
+    /// Since when the feature level allows balancing. A late founder holds that up.
+    pub(crate) allowed_at: Option<Nanos>,
 }

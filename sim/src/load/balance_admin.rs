@@ -152,6 +152,7 @@ impl BalanceAdmin {
         &mut self,
         request: &BalanceRequest,
         response: &DescribeQuorumResponse,
+        is_early: bool,
     ) -> Result<Outcome, Failure> {
         // A job ends with its controller, and a what-if may name a node that is not registered.
         let may_be_refused = match request {
@@ -168,7 +169,7 @@ impl BalanceAdmin {
                 Err(illegal(plan))
             }
             (ErrorCode::NONE, Some(_)) => Ok(Outcome::Success),
-            (ErrorCode::INVALID_REQUEST, _) if may_be_refused => {
+            (ErrorCode::INVALID_REQUEST, _) if may_be_refused || is_early => {
                 Ok(Outcome::Refused(response.error_code))
             }
             (ErrorCode::NOT_CONTROLLER | ErrorCode::REQUEST_TIMED_OUT, _) => {
@@ -215,7 +216,10 @@ impl Load for BalanceAdmin {
         let step = self.step.asked()?.0.clone();
         self.step.done();
         match step {
-            Step::Ask(request) => self.replied(&request, &wire::decoded(answer, asked.version)?),
+            Step::Ask(request) => {
+                let is_early = ctx.ledger.balance.allowed_at.is_none_or(|at| asked.at <= at);
+                self.replied(&request, &wire::decoded(answer, asked.version)?, is_early)
+            }
             Step::Describe => {
                 if let Some(one) = reassignment(ctx, &wire::decoded(answer, asked.version)?) {
                     self.step.want(Step::Reassign(one));

@@ -63,6 +63,9 @@ impl World {
             closed.insert(*node, logs);
         }
         self.resizing = Resizing { seen: metadata.end(), closed, log_next: metadata.log_next() };
+        if metadata.feature_level() >= FeatureLevel::BALANCING {
+            self.ledger.balance.allowed_at.get_or_insert(self.now);
+        }
         let fleet = &mut self.ledger.fleet;
         fleet.can_resize = metadata.feature_level() >= FeatureLevel::JOIN;
         fleet.leaving.clear();
