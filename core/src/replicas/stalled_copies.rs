@@ -5,26 +5,17 @@ use crate::config::balance::BalanceConfig;
 use crate::metadata::Metadata;
 use crate::partition::Partition;
 use sordini_btree::BTreeMap;
-use sordini_log::{Epoch, LogId, Mono};
+use sordini_log::{LogId, Mono};
 
 /// With short intervals, a stall must still outlast an election or a repeated Append, ms.
 const STALL_MS_MIN: u64 = 3000;
 
-/// The version of a replica set and its leader epoch, and the end of its slowest learner.
-type Position = ((u64, Epoch), Option<u64>);
+/// The version of a replica set, and the end of its slowest learner if that has responded.
+type Position = (u64, Option<u64>);
 
-/// How far a copy has come at best, and when.
-#[derive(Clone, Debug)]
-struct Best {
-    position: Position,
-    at: Mono,
-    /// A leader first guesses that a learner has its whole log. Any later fall is a relapse.
-    has_fallen: bool,
-}
-
-/// By log with learners.
+/// By log with learners: how far they have come at best, and when.
 #[derive(Clone, Debug, Default)]
-pub(super) struct StalledCopies(BTreeMap<LogId, Best>);
+pub(super) struct StalledCopies(BTreeMap<LogId, (Position, Mono)>);
 
 impl StalledCopies {
     /// Once in each report. Returns whether this node sends a copy of the log that stands still.
@@ -39,7 +30,6 @@ impl StalledCopies {
     ) -> bool {
         let (log, replica) = (partition.log, &partition.replicated.replica);
         let members = &replica.hard().configuration;
-        let term = (members.version, partition.epoch());
         // The survivor of two serves nobody until it is copied, and its copy acknowledges nothing.
         let follows = replica.standing().leader.is_some_and(|id| id != replica.me());
         if members.voters.len() <= 2
@@ -54,14 +44,14 @@ impl StalledCopies {
                 return false;
             }
             let copies = replica.followers().iter().filter(|f| members.incoming.contains(&f.id));
-            let position = (term, copies.map(|copy| copy.next).min());
+            let position =
+                (members.version, copies.map(|copy| replica.copied_by(copy)).min().flatten());
             return self.stands_still(log, position, config, now);
         }
         let learners = replica.followers().iter().filter(|f| members.learners.contains(&f.id));
-        let slowest = learners.min_by_key(|learner| (learner.ack.held, learner.next));
+        let slowest = learners.min_by_key(|learner| replica.copied_by(learner));
         let Some(slowest) = slowest.filter(|_| partition.leads().is_some()) else { return false };
-        // It acknowledges nothing until it has reached the start of this leader's epoch.
-        let position = (term, slowest.ack.held.or(Some(slowest.next)));
+        let position = (members.version, replica.copied_by(slowest));
         let is_complete = slowest.ack.held >= Some(replica.high_watermark());
         if is_complete || throttle.holds(log, slowest.id) && !is_corrupt {
             self.0.remove(&log);
@@ -76,14 +66,12 @@ impl StalledCopies {
         config: &BalanceConfig,
         now: Mono,
     ) -> bool {
-        let first = Best { position, at: now, has_fallen: false };
-        let best = self.0.entry(log).or_insert(first.clone());
-        if position.0 != best.position.0 {
-            *best = first;
-        } else if position > best.position || position < best.position && !best.has_fallen {
-            *best = Best { has_fallen: best.has_fallen || position < best.position, ..first };
+        let last = self.0.entry(log).or_insert((position, now));
+        // A copy that falls back and recovers gets nowhere.
+        if position > last.0 {
+            *last = (position, now);
         }
-        now.ms_since(best.at) >= config.watch_ms().max(STALL_MS_MIN)
+        now.ms_since(last.1) >= config.watch_ms().max(STALL_MS_MIN)
     }
 
     /// Forgets the copies that have ended.

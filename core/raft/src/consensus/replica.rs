@@ -397,6 +397,13 @@ impl Replica {
         }
     }
 
+    /// On the leader: how far a follower is known to have copied. It acknowledges nothing before it
+    /// reaches the start of this epoch, and `next` is only a guess until it has responded.
+    pub fn copied_by(&self, follower: &Follower) -> Option<Offset> {
+        let Role::Leader(leader) = &self.role else { return None };
+        follower.ack.held.or(Some(follower.next).filter(|next| *next < leader.start))
+    }
+
     /// Who votes now: as installed durably.
     pub(super) fn configuration(&self) -> &Configuration {
         &self.durable.configuration
