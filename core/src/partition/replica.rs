@@ -408,7 +408,9 @@ impl Partition {
         }
         let start = self.start;
         self.follow();
-        if (self.start > start || is_damaged) && self.gives_up() {
+        // A former leader's last message can raise the floor of a replica that is alone by then.
+        let has_floor = self.gives_up() || self.start.0 > self.replicated.replica.log().start();
+        if (self.start > start || is_damaged) && has_floor && self.log != LogId::METADATA {
             self.drop_segments(storage);
         }
         changed
