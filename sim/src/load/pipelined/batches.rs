@@ -6,6 +6,7 @@ use crate::failure::Failure;
 use crate::ledger::transactions::LogName;
 use crate::load::committed::value;
 use crate::load::{Ask, Asked, ClientContext, wire};
+use crate::routing::Destination;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
@@ -40,6 +41,8 @@ pub(super) struct Batches {
     is_adding: bool,
     /// Whether a batch of the transaction was sent without a known leader.
     pub is_misrouted: bool,
+    /// The batches of the last request, if it has to wait for new routes.
+    unrouted: Vec<usize>,
 }
 
 impl Batches {
@@ -60,6 +63,7 @@ impl Batches {
             }
         }
         self.is_misrouted = false;
+        self.unrouted.clear();
     }
 
     /// The partition to add to the transaction now.
@@ -136,6 +140,8 @@ impl Batches {
         let mut chosen: Vec<usize> = Vec::new();
         let leader =
             |index: usize| ctx.routes.last_leader(&self.all[index].log.0, self.all[index].log.1);
+        // Those routes may have taken some of them to a node that has never led their partition.
+        let is_split = self.unrouted.windows(2).any(|pair| leader(pair[0]) != leader(pair[1]));
         for index in (0..self.all.len()).filter(is_waiting) {
             let is_first = chosen.iter().all(|other| self.all[*other].log != self.all[index].log);
             let is_routed = leader(index).is_some() || !ctx.ledger.is_cluster;
@@ -146,9 +152,13 @@ impl Batches {
                 chosen.push(index);
             }
         }
+        self.is_misrouted |= is_split;
         if chosen.is_empty() || self.in_flight.len() >= IN_FLIGHT_MAX {
             return None;
         }
+        let (topic, partition) = self.all[chosen[0]].log.clone();
+        let is_routed = ctx.routes.resolve(&Destination::Leader(topic, partition)).is_some();
+        self.unrouted = if is_routed { Vec::new() } else { chosen.clone() };
         let (transactional_id, timeout_ms) = (Some(id(ctx).into()), wire::PRODUCE_MS);
         let mut request =
             ProduceRequest { transactional_id, acks: -1, timeout_ms, ..Default::default() };
