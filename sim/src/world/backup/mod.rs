@@ -325,6 +325,8 @@ impl Trial<'_> {
                     may_be && audit::removed(world) != removed
                 })
             };
+            let disks = || self.world(|w| w.nodes.iter().map(|n| n.platter.capacity).collect());
+            let sizes: Vec<u64> = disks();
             match self.attempt(run < runs, &|| self.back_up_once(dir))? {
                 None => {
                     *promise = now;
@@ -344,7 +346,7 @@ impl Trial<'_> {
                 Some((error, false)) if is_outrun(&error) => self.machine.stop_writers(),
                 Some((error, _))
                     if error.is::<cluster::Transient>()
-                        && self.world(World::add_requested_space)? =>
+                        && (disks() != sizes || self.world(World::add_requested_space)?) =>
                 {
                     let name = "a backup that times out until a full disk is enlarged";
                     self.world(|world| world.ledger.tolerates(name, true));
