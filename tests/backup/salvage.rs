@@ -291,6 +291,29 @@ fn damaged_files_are_shown_first_and_cost_no_tiered_record() {
 }
 
 #[test]
+fn a_take_over_reads_from_the_store_what_a_damaged_file_had() {
+    let scratch = scratch();
+    let (dir, source) = (scratch.path(), start(scratch.path(), "source"));
+    source.ok(&format!("topic create events {TIERED} {SMALL}"));
+    produce(&source, "events", &["a", "b", "c", "d"]);
+    let backup = &dir.join("backup");
+    ok(&run("backup", backup, &dir.join("source"), &[]));
+    let point = lose(dir, source);
+    remove(&backup.join(format!("events-0/{:020}.log", 1)));
+    let (options, objects) = (["--force", "--skip-damaged"], files(&dir.join("bucket")));
+
+    // With a corrupt chunk, the store would have fewer records than the disk.
+    fs::write(&point.objects(dir, "events")[0], "corrupt").expect("written");
+    let plan = take_over(dir, backup, "new", &[&options[..], &["--dry-run"]].concat());
+    assert!(!text(&plan.stdout).contains("are read from the object store"));
+
+    put_back(&objects);
+    let said = ok(&take_over(dir, backup, "new", &options));
+    says(&said, &["the file is missing; offsets 0 to", "are read from the object store"]);
+    assert_eq!(start(dir, "new").ok("consume events"), "a\nb\nc\nd\n");
+}
+
+#[test]
 fn a_copy_with_records_of_its_own_neither_claims_the_store_nor_takes_it_over() {
     let scratch = scratch();
     let (dir, source) = (scratch.path(), start(scratch.path(), "source"));

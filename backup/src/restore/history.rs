@@ -5,7 +5,7 @@ use super::choice::without_tails;
 use super::later::name_of;
 use super::salvage::Layout;
 use super::takeover::{self, Newest};
-use super::{Access, Found, Point, replacements};
+use super::{Access, Found, Point, overlap, replacements};
 use crate::Remedy;
 use crate::bucket::claim::{self, Succession};
 use crate::bucket::inventory::Inventory;
@@ -26,6 +26,7 @@ pub(super) fn attach(
     found: &mut Found,
     access: Access,
     skips_damage: bool,
+    point: &Point,
 ) -> Result<()> {
     let own = found.metadata.store_owner().filter(|owner| owner.number > 0);
     if access == Access::ReadOnly {
@@ -45,6 +46,10 @@ pub(super) fn attach(
     let notes = takeover::refuse_later(host, (&survey, &newest), (found, own), access)?;
     claim::refuse_silenced(host, &survey, own.number, access)?;
     found.source.notes.extend(notes);
+    // Only local records can be rewound.
+    if skips_damage && !point.is_rewind() {
+        overlap::prefer_store(host, found, &survey)?;
+    }
     join(found);
     let donor = newest.point.filter(|point| point.header.id.owner == own.number);
     let donors = Vec::from_iter(donor.map(|point| without_tails(&point.index)));

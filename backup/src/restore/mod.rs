@@ -10,6 +10,7 @@ mod choice;
 mod directory;
 mod history;
 mod later;
+mod overlap;
 mod plan;
 mod replacements;
 mod rewind;

@@ -56,7 +56,7 @@ impl Plan {
             dirs => {
                 check_target(host, dirs, target, access)?;
                 let mut found = super::stopped_nodes(host, dirs)?;
-                history::attach(host, &mut found, access, target.skip_damaged)?;
+                history::attach(host, &mut found, access, target.skip_damaged, point)?;
                 found
             }
         };
@@ -105,7 +105,7 @@ impl Plan {
         if let Some((topic, index)) = point.offsets.keys().find(|p| !source.logs.contains_key(p)) {
             bail!("--offset {topic}-{index}: the backup has no such partition");
         }
-        let is_rewound = point.time_ms.is_some() || !point.offsets.is_empty();
+        let is_rewound = point.is_rewind();
         let mut cuts = match origin {
             Origin::Broker if !is_rewound => None,
             Origin::Backup | Origin::Bucket(_) if !is_rewound => Some(BTreeMap::new()),

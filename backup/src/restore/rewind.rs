@@ -33,6 +33,12 @@ pub struct Point {
     pub offsets: BTreeMap<(String, u32), u64>,
 }
 
+impl Point {
+    pub(super) fn is_rewind(&self) -> bool {
+        self.time_ms.is_some() || !self.offsets.is_empty()
+    }
+}
+
 /// A producer's transaction in one partition.
 #[derive(Clone, Copy, Debug)]
 struct Transaction {
