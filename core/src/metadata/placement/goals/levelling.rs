@@ -18,6 +18,8 @@ const START: i128 = SHARE / 5;
 const BAND: i128 = SHARE / 10;
 /// A target ends at least so far below the level that the source had, so noise moves nothing back.
 const MARGIN: i128 = SHARE / 20;
+/// The same for a leadership that has been moved for its load before. Bursty traffic is noisier.
+const REPEAT_MARGIN: i128 = 3 * MARGIN;
 /// Of all stored bytes, one in so many may be copied in a window.
 const BUDGET_DIVISOR: i128 = 10;
 /// A replica is offered to at most so many nodes, and to so many of one rack.
@@ -275,9 +277,12 @@ impl Planner {
     fn gains(&self, dimension: Dimension, p: usize, from: usize, to: usize) -> bool {
         let (weight, levels) = (dimension.weight(&self.layout, p), &self.levelling.levels);
         let Some(after) = self.level_with(dimension, to, weight.into()) else { return false };
+        let goals = (dimension.goal(), self.layout.entries[p].facts.reason.goal());
+        let is_repeat = goals == (Goal::LeaderLoad, Some(Goal::LeaderLoad));
+        let margin = if is_repeat { REPEAT_MARGIN } else { MARGIN };
         mutant!(
             V02,
-            after + MARGIN <= levels[from] && self.score_change(dimension, from, to, weight) < 0,
+            after + margin <= levels[from] && self.score_change(dimension, from, to, weight) < 0,
             levels[to] < levels[from] && after > 0
         )
     }
