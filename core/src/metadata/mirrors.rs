@@ -235,10 +235,14 @@ impl Metadata {
     /// Why a topic cannot be deleted now: the mirror would forget its fence on the source.
     pub fn refusal_of_deletion(&self, topic: TopicId) -> Option<String> {
         let entry = self.mirrors.topics.get(&topic)?;
-        (entry.phase.is_copy() && entry.fence.is_own() && !entry.is_lifted).then(|| {
+        (entry.phase.is_copy() && entry.fence.is_own()).then(|| {
+            let wait = match entry.is_lifted {
+                true => "a minute, until no delayed request can do so any more",
+                false => "until the cut-over has ended or is undone",
+            };
             format!(
-                "the mirror {} may have fenced this topic on its source: wait until the cut-over \
-                 has ended or is undone, or end it with `sordini mirror stop --force`",
+                "the mirror {} may have fenced this topic on its source: wait {wait}, or end it \
+                 with `sordini mirror stop --force`",
                 entry.mirror
             )
         })

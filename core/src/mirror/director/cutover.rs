@@ -217,8 +217,8 @@ impl Cutover {
         out.replace(undone);
     }
 
-    /// Stores that the source has no fence. An ACL is looked for a while longer, since a request
-    /// that has timed out may still create it.
+    /// Stores that the source has no fence. If a request that has timed out may still create an
+    /// ACL, that is looked for a while longer.
     fn follow_lifted(&mut self, port: &Port, metadata: &Metadata, out: &mut Proposals, name: &str) {
         let mut changes = Vec::new();
         for Target { id, attempt, .. } in self.fencer.lifted.drain(..) {
@@ -229,7 +229,10 @@ impl Cutover {
             });
             let Some(entry) = entry else { continue };
             let is_old = port.wall().abs_diff(entry.since_ms) >= port.timing.late_fence_ms;
-            let new = match entry.fence == Fence::ReadOnly || is_old && entry.is_lifted {
+            let is_final = entry.fence == Fence::ReadOnly
+                || self.fencer.acknowledged == Some(attempt) && !self.fencer.is_propagating
+                || is_old && entry.is_lifted;
+            let new = match is_final {
                 true => MirrorTopic { fence: Fence::None, is_lifted: false, ..entry.clone() },
                 false => MirrorTopic { is_lifted: true, ..entry.clone() },
             };

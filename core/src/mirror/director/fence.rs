@@ -80,6 +80,10 @@ pub(super) struct Fencer {
     pub lifted: Vec<Target>,
     /// The attempt that is known to have changed nothing on the source.
     pub untouched: Option<u64>,
+    /// The attempt whose requests to create ACLs have all succeeded, so that none can be delayed.
+    pub acknowledged: Option<u64>,
+    /// Whether some broker may still lack an ACL that was created.
+    pub is_propagating: bool,
     /// Whether the operator has said that everyone may use the source's topics without ACLs.
     pub is_source_open: bool,
     /// The topics whose first ACL has not locked the mirror out. So it is a super user, and cannot
@@ -108,17 +112,19 @@ impl Fencer {
             return;
         }
         if matches!(self.step, Step::Commanding | Step::Creating) {
-            self.untouched = None;
+            (self.untouched, self.acknowledged) = (None, None);
         }
         self.line.abandon(port);
         self.locator.abandon(port);
-        let Fencer { untouched, is_source_open, .. } = *self;
+        let Fencer { untouched, acknowledged, is_propagating, is_source_open, .. } = *self;
         let locator = std::mem::take(&mut self.locator);
         let unopened = std::mem::take(&mut self.unopened);
         *self = Fencer {
             wanted,
             unwanted,
             untouched,
+            acknowledged,
+            is_propagating,
             is_source_open,
             unopened,
             locator,
@@ -342,9 +348,12 @@ impl Fencer {
         }
         let address = self.locator.address(source);
         match (self.is_lifting, changes.is_empty()) {
-            (false, true) => self.list(port, source, view),
+            (false, true) => {
+                self.is_propagating = false;
+                self.list(port, source, view)
+            }
             (false, false) => {
-                self.observed = None;
+                (self.observed, self.is_propagating) = (None, true);
                 self.line.send(port, source, LANE, &address, &creation(changes));
                 Ok(Step::Creating)
             }
@@ -369,6 +378,9 @@ impl Fencer {
             return Err(self.refuse(NEEDS_ALTER.into()));
         }
         self.untouched = None;
+        if !reply.as_ref().map(codes).is_ok_and(|all| all.iter().all(|code| *code == 0)) {
+            self.acknowledged = None;
+        }
         match codes(&reply?).into_iter().find(|code| *code != 0) {
             Some(code) => Err(format!("the source does not create the ACL: {}", error_text(code))),
             None => Err("not every broker of the source has the ACL yet".into()),

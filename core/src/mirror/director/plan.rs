@@ -94,6 +94,7 @@ impl Director {
         }
         if is_untouched {
             duty.cutover.fencer.untouched = Some(attempt);
+            duty.cutover.fencer.acknowledged = Some(attempt);
         }
         Ok(MirrorReply::Done { topics: confirmed.to_vec() })
     }
