@@ -98,10 +98,21 @@ impl Maintenance {
         if !self.can_repair(replicas, ctx, log, at) {
             return false;
         }
+        !self.lacks_room_for_repair(replicas, ctx, log, at)
+            || ctx.now.mono.ms_since(Mono::default()) % NO_ROOM_INTERVAL_MS < TICK_MS
+    }
+
+    /// Whether the repair of the segment with this offset cannot begin for lack of disk space.
+    pub(crate) fn lacks_room_for_repair(
+        &self,
+        replicas: &Replicas,
+        ctx: &TurnContext<'_>,
+        log: LogId,
+        at: Offset,
+    ) -> bool {
         let storage = replicas.storage();
         let segment = storage.segments(log).iter().find(|segment| at < segment.next);
-        segment.is_some_and(|segment| storage.has_room_for(ctx.now, segment.bytes))
-            || ctx.now.mono.ms_since(Mono::default()) % NO_ROOM_INTERVAL_MS < TICK_MS
+        !self.repairs.has(log) && segment.is_some_and(|s| !storage.has_room_for(ctx.now, s.bytes))
     }
 
     /// Whether corrupt records could be rewritten now. If not, prepares their segment for it.

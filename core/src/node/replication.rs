@@ -11,7 +11,7 @@ use crate::partition::replica::TICK_MS;
 use crate::replicas::events::{Event, Inbound, Received, Step};
 use crate::replicas::{Replicas, Successors};
 use crate::seam::Lane;
-use sordini_log::{LogId, Mono};
+use sordini_log::{LogId, Mono, Offset};
 use sordini_raft::consensus::Cause;
 
 /// How often reassignments are advanced, in ticks.
@@ -263,10 +263,12 @@ impl Node {
                     batches,
                 );
                 // A repair needs the aborted transactions, which only a follower can get back.
-                let partitions = &self.replicas.partitions;
-                if partitions.get(&log).is_some_and(|p| p.transactions.aborted.has_lost())
-                    && let Some(step) = partitions.yield_to_source(log, from)
-                {
+                let (partitions, at) = (&self.replicas.partitions, Offset(span.from));
+                let is_blocked = partitions.get(&log).is_some_and(|partition| {
+                    partition.transactions.aborted.has_lost()
+                        || self.maintenance.lacks_room_for_repair(&self.replicas, ctx, log, at)
+                });
+                if is_blocked && let Some(step) = partitions.yield_to_source(log, from) {
                     self.step(ctx, step);
                 }
             }

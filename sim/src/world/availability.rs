@@ -17,7 +17,7 @@ use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::metadata::Partition;
 use sordini_core::metadata::members::directory;
 use sordini_core::seam::{Fact, NodeId};
-use sordini_log::{LogId, Room};
+use sordini_log::{LogId, Room, Segment};
 use sordini_raft::consensus::{Configuration, FENCED_EPOCHS, Replica, ReplicaId};
 
 /// Leaders that one log may have during the check, beside those of returning preferred replicas.
@@ -156,6 +156,7 @@ impl World {
         let counts = |id: ReplicaId| {
             self.is_healthy(majority, id)
                 && !self.may_keep_last_copy(id.node.0 as u32, partition.log)
+                && !self.lacks_space_for_repair(id.node.0 as u32, partition.log)
                 && (rebuilt.is_some()
                     || !may_be_lost
                     || informed.metadata().has_replica(partition, id.node))
@@ -167,6 +168,17 @@ impl World {
         members.is_quorum(counts)
             && self.can_append(majority, partition.log)
             && members.voters.iter().filter(|id| counts(**id)).count() >= wanted
+    }
+
+    /// Whether a replica has a corrupt segment whose new copy would not fit its disk.
+    fn lacks_space_for_repair(&self, id: u32, log: LogId) -> bool {
+        let (node, sizes) = (&self.nodes[id as usize], &self.scenario.storage);
+        let (storage, kept) = (node.shard.node().storage(), sizes.reserve_bytes * 5 / 4);
+        let is_corrupt = |s: &&Segment| storage.faulty(log).touches(s.base, s.next);
+        self.has_harmed_a_disk()
+            && storage.contains(log)
+            && (storage.segments(log).iter().filter(is_corrupt))
+                .any(|segment| node.platter.free() <= kept + segment.bytes)
     }
 
     fn healthy_replicas(&self, majority: &Majority, log: LogId) -> Vec<&Replica> {
