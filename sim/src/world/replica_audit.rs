@@ -158,6 +158,13 @@ pub(super) fn batches(node: &Node, log: LogId, start: Offset) -> Result<Vec<Batc
         let path = FileName::Log(storage.dir(log).clone(), LogFile::Segment(segment.name())).path();
         let mut bytes = node.platter.content(&path).ok_or_else(|| format!("{path} is missing"))?;
         bytes.truncate(segment.bytes as usize);
+        // Deleted records are not repaired, so a lost file may have left a hole before the start.
+        let is_first = |at: &usize| {
+            let first = walk(&bytes[*at..]).next().and_then(Result::ok).map(|placed| placed.batch);
+            first.is_some_and(|b| b.base_offset() <= start.wire() && b.check_crc().is_ok())
+        };
+        let hole = (0..bytes.len()).take_while(|_| segment.base < start).find(is_first);
+        bytes.drain(..hole.unwrap_or(0));
         // A truncation leaves its batches in the file, the last one perhaps half written.
         let mut placed = walk(&bytes).map_while(Result::ok);
         if let Some(last) = placed.find(|p| p.batch.next_offset() as u64 >= segment.next.0) {
