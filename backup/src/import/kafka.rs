@@ -110,6 +110,8 @@ pub struct TieredCommits {
     pub at: u64,
     /// Each producer's epoch.
     pub epochs: BTreeMap<i64, i16>,
+    /// Whether one that has records in the segments may have ended only after the recovery point.
+    pub may_be_late: bool,
 }
 
 impl TieredCommits {
@@ -117,7 +119,7 @@ impl TieredCommits {
     pub fn of(manifest: &Manifest) -> TieredCommits {
         let commits = manifest.markers.iter().filter(|m| !m.is_aborted && !m.is_open);
         let epochs = commits.map(|m| (m.producer_id, m.producer_epoch)).collect();
-        TieredCommits { at: manifest.end.0, epochs }
+        TieredCommits { at: manifest.end.0, epochs, may_be_late: false }
     }
 
     /// Takes those that are open where data first goes missing. Before `at`, that is not known.
@@ -359,6 +361,14 @@ impl KafkaLog {
     /// Its log start offset.
     pub fn first(&self) -> u64 {
         self.segments.first().map_or(0, |first| first.base).max(self.start)
+    }
+
+    /// Takes its [`KafkaLog::tiered_aborts`] from an uncut manifest. Only their outcome is known,
+    /// and for readers it makes no difference if they are listed from just before the log.
+    pub fn set_tiered_aborts(&mut self, manifest: &Manifest) {
+        let (markers, first) = (manifest.markers.iter(), self.first().saturating_sub(1));
+        let aborted = markers.filter(|marker| marker.is_aborted && !marker.is_open);
+        self.tiered_aborts = aborted.map(|marker| (marker.producer_id, first)).collect();
     }
 
     /// Whether some of these offsets are in [`KafkaLog::gaps`].

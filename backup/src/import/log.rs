@@ -452,8 +452,8 @@ impl<'a> Move<'a> {
         self.commits.iter_mut().for_each(|commits| commits.see(batch));
         // Only of a marker the record is looked at.
         let is_marker = batch.attributes().control();
-        // After either, the producer's transaction begins in the segments.
-        if is_marker || batch.header().base_sequence() == 0 {
+        // The producer's transaction then begins in the segments, or may do so.
+        if is_marker || batch.header().base_sequence() == 0 || self.tiered_commits.may_be_late {
             self.tiered_commits.epochs.remove(&batch.producer_id());
         }
         if let Some(records) = self.records.last_mut().filter(|_| !is_marker) {

@@ -69,7 +69,5 @@ fn start_after(log: &mut KafkaLog, manifest: &Manifest) {
         lost.start = lost.start.max(start);
         !lost.is_empty()
     });
-    // Local readers only need to know that these began before the log.
-    let aborted = manifest.markers.iter().filter(|marker| marker.is_aborted);
-    log.tiered_aborts = aborted.map(|marker| (marker.producer_id, start - 1)).collect();
+    log.set_tiered_aborts(manifest);
 }

@@ -9,7 +9,7 @@ use crate::bucket::inventory::Inventory;
 use crate::bucket::point::Index;
 use crate::bucket::survey::Object;
 use crate::host::Host;
-use crate::import::kafka::{KafkaLog, KafkaSegment};
+use crate::import::kafka::{KafkaLog, KafkaSegment, TieredCommits};
 use crate::text::count;
 use sordini_core::metadata::PartitionId;
 use sordini_core::metadata::remote::{Chunk, ChunkName, CutEntry, Manifest};
@@ -194,6 +194,12 @@ impl Layout {
                 log.gaps.push(base..chunk.next.0);
             }
             base = chunk.next.0;
+        }
+        // A gap after the chunks may have had the markers that the manifest lists.
+        if log.gaps.first().is_some_and(|gap| gap.start >= manifest.end.0) {
+            let may_be_late = self.local < manifest.end;
+            log.tiered_commits = TieredCommits { may_be_late, ..TieredCommits::of(manifest) };
+            log.set_tiered_aborts(manifest);
         }
         log
     }

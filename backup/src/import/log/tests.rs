@@ -85,7 +85,11 @@ fn outcomes(start: u64, sequence: i32, goes_on: bool) -> (usize, usize) {
         end: start + 2 + u64::from(goes_on),
         segments: vec![segment],
         lost: Vec::from_iter(Some(start + 1..start + 2)),
-        tiered_commits: TieredCommits { at: TIERED_END, epochs: [(PRODUCER, 0)].into() },
+        tiered_commits: TieredCommits {
+            at: TIERED_END,
+            epochs: [(PRODUCER, 0)].into(),
+            may_be_late: false,
+        },
         ..KafkaLog::default()
     };
     let mut chunk = ChunkBuilder::new(1 << 20);
