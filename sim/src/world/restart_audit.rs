@@ -42,10 +42,11 @@ impl World {
         Ok(())
     }
 
-    /// A restart needs space only to copy hard-linked files. Returns whether the operator made any.
+    /// Recovery needs space only to copy hard-linked files, but the elections after it can fill a
+    /// disk like any other write. Returns whether the operator made any.
     fn make_room_for_copies(&mut self) -> Result<bool, Failure> {
-        let has_copied = |id: &u32| self.nodes[*id as usize].platter.has_copied_links();
-        let is_cause = self.exhausted_disks().iter().all(has_copied);
+        let mut full = self.exhausted_disks().into_iter().map(|id| &self.nodes[id as usize]);
+        let is_cause = full.all(|node| node.listening || node.platter.has_copied_links());
         Ok(self.remove_blocking_links() || is_cause && self.add_requested_space()?)
     }
 
