@@ -10,7 +10,7 @@ use crate::metadata::remote::{Manifest, extend_epochs};
 use sordini_log::{Epoch, Offset};
 use sordini_mutant::mutant;
 use sordini_raft::EpochHistory;
-use sordini_raft::consensus::{Append, Body};
+use sordini_raft::consensus::{Append, Body, Holding};
 use std::borrow::Cow;
 
 /// The committed manifest without its chunks.
@@ -81,6 +81,7 @@ impl Partition {
             }
             Body::Append(Append { floor, .. }) | Body::Voted { floor } => *floor,
             Body::Appended { ack, .. } | Body::Synced(ack) => ack.floor,
+            Body::Answer { span, holding: Holding::Trimmed { start } } => span.to.min(*start),
             _ => return None,
         };
         Some(Offset(floor).min(self.end())).filter(|end| start < *end)

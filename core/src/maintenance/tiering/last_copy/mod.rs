@@ -110,7 +110,13 @@ impl Tiering {
         };
         let own = &mut self.last_copies;
         let contact = own.contacts.renew(*from, cx.now());
-        if mutant!(O50, partition.followed_in == contact.number, partition.followed_in > 0) {
+        let is_current =
+            mutant!(O50, partition.followed_in == contact.number, partition.followed_in > 0);
+        // A follower reports a former leader's start only once it is durable, which can take long,
+        // and the response to a repair request has a start of any age.
+        let may_be_old = !matches!(message.body, Body::Append(_) | Body::Voted { .. })
+            && partition.offloaded_by(&message.body).is_some();
+        if is_current && !may_be_old {
             return false;
         }
         let has_store = !self.custody.has_wrong_store(cx.now());
