@@ -49,7 +49,9 @@ pub fn answer(
         let partitions = admin.metadata().topic_by_id(id).map_or(0, |t| t.partitions.len());
         let done = match admin.config.delete_topic {
             true if admin.metadata().is_protected(&name) => Err(protected(&name)),
-            true if let Some(why) = admin.metadata().refusal_of_deletion(id) => {
+            true if let Some(why) = (admin.metadata().refusal_of_deletion(id))
+                .or_else(|| admin.metadata().refusal_for_late_fence(id, admin.now.wall.0)) =>
+            {
                 Err(Refusal::new(ErrorCode::POLICY_VIOLATION, why))
             }
             true => admin

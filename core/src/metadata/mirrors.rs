@@ -12,6 +12,9 @@ use crate::quota::{Amount, Entity, Limit};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::Offset;
 
+/// How long a delayed request may bring a lifted fence back, ms.
+pub(crate) const LATE_FENCE_MS: u64 = 60_000;
+
 /// A source cluster, and what is copied from it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -235,15 +238,25 @@ impl Metadata {
     /// Why a topic cannot be deleted now: the mirror would forget its fence on the source.
     pub fn refusal_of_deletion(&self, topic: TopicId) -> Option<String> {
         let entry = self.mirrors.topics.get(&topic)?;
-        (entry.phase.is_copy() && entry.fence.is_own()).then(|| {
-            let wait = match entry.is_lifted {
-                true => "a minute, until no delayed request can do so any more",
-                false => "until the cut-over has ended or is undone",
-            };
+        (entry.phase.is_copy() && entry.fence.is_own() && !entry.is_lifted).then(|| {
             format!(
-                "the mirror {} may have fenced this topic on its source: wait {wait}, or end it \
-                 with `sordini mirror stop --force`",
+                "the mirror {} may have fenced this topic on its source: wait until the cut-over \
+                 has ended or is undone, or end it with `sordini mirror stop --force`",
                 entry.mirror
+            )
+        })
+    }
+
+    /// The same for a copy whose lifted fence a delayed request can still bring back.
+    pub(crate) fn refusal_for_late_fence(&self, topic: TopicId, now_ms: i64) -> Option<String> {
+        let entry = self.mirrors.topics.get(&topic).filter(|e| e.phase.is_copy() && e.is_lifted)?;
+        let left_ms = LATE_FENCE_MS.saturating_sub(now_ms.abs_diff(entry.since_ms));
+        (left_ms > 0).then(|| {
+            format!(
+                "a delayed request of the mirror {} may still fence this topic on its source, and \
+                 nothing would lift that fence: try again in {} s",
+                entry.mirror,
+                left_ms.div_ceil(1000)
             )
         })
     }

@@ -117,7 +117,7 @@ impl Timing {
             probe_ms: ms(30_000),
             denied_retry_ms: ms(60_000),
             fence_rest_ms: ms(1000),
-            late_fence_ms: ms(60_000),
+            late_fence_ms: ms(crate::metadata::mirrors::LATE_FENCE_MS),
             watch_ms: ms(86_400_000),
             ends_wait_ms: ms(1000),
             offsets_retry_ms: ms(1000),
