@@ -139,7 +139,9 @@ impl<'a> Reader<'a, '_> {
                 };
                 let (base, position) = (batch.base_offset() as u64, place);
                 place += batch.size() as u64;
-                if from.is_excerpt && batch.next_offset() as u64 <= from.base {
+                let is_unwanted = from.is_excerpt && batch.next_offset() as u64 <= from.base;
+                // A corrupt length would skip wanted batches too.
+                if is_unwanted && batch.check_crc().is_ok() {
                     continue;
                 }
                 if let Some(what) = self.wrong(&batch, from, position) {

@@ -360,6 +360,10 @@ impl<'a> Move<'a> {
             } else {
                 let first = self.saved.transactions.first_of(id).expect("it is open");
                 self.doubted.push((id, first.0));
+                // One that began in the chunks is known to be aborted, so a commit ends another.
+                if first.0 < start {
+                    self.doubtful.remove(&id);
+                }
                 let (epoch, coordinator) = self.epochs_of(id);
                 Marker::Abort.batch(next.max_timestamp(), id, epoch, coordinator)
             };

@@ -196,7 +196,10 @@ impl Layout {
             base = chunk.next.0;
         }
         // A gap after the chunks may have had the markers that the manifest lists.
-        if log.gaps.first().is_some_and(|gap| gap.start >= manifest.end.0) {
+        let is_after = log.gaps.first().is_some_and(|gap| gap.start >= manifest.end.0);
+        if is_after && !manifest.markers.is_empty() {
+            // They need its offsets even if the log begins with it.
+            log.segments.iter_mut().take(1).for_each(|first| first.base = log.start);
             let may_be_late = self.local < manifest.end;
             log.tiered_commits = TieredCommits { may_be_late, ..TieredCommits::of(manifest) };
             log.set_tiered_aborts(manifest);

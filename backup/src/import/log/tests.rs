@@ -69,11 +69,8 @@ fn record(offset: u64) -> BatchBuilder {
     batch
 }
 
-/// Copies a log that starts with a record of the producer, and has lost the next offset. Returns
-/// how many transactions the copy commits, and how many it aborts.
-fn outcomes(start: u64, sequence: i32, goes_on: bool) -> (usize, usize) {
-    let first = record(start).producer(PRODUCER, 0, sequence).transactional();
-    let batches = [first].into_iter().chain(goes_on.then(|| record(start + 2)));
+/// A log after a chunk, which has lost the second offset from `start` on.
+fn log(start: u64, end: u64, batches: impl Iterator<Item = BatchBuilder>) -> KafkaLog {
     let bytes = Bytes::from_iter(batches.flat_map(BatchBuilder::build));
     let segment = KafkaSegment {
         base: start,
@@ -81,37 +78,53 @@ fn outcomes(start: u64, sequence: i32, goes_on: bool) -> (usize, usize) {
         unwritten: vec![(0, bytes)],
         ..KafkaSegment::default()
     };
-    let mut from = KafkaLog {
-        end: start + 2 + u64::from(goes_on),
-        segments: vec![segment],
-        lost: Vec::from_iter(Some(start + 1..start + 2)),
-        tiered_commits: TieredCommits {
-            at: TIERED_END,
-            epochs: [(PRODUCER, 0)].into(),
-            may_be_late: false,
-        },
-        ..KafkaLog::default()
-    };
+    let lost = Vec::from_iter(Some(start + 1..start + 2));
+    let mut log = KafkaLog { end, segments: vec![segment], lost, ..KafkaLog::default() };
     let mut chunk = ChunkBuilder::new(1 << 20);
     chunk.push(record(TIERED_END - 1).build_batch());
-    from.tiered.chunks.push(chunk.finish(ChunkName::default(), 0, Vec::new()).0);
-    from.tiered.end = Offset(TIERED_END);
+    log.tiered.chunks.push(chunk.finish(ChunkName::default(), 0, Vec::new()).0);
+    log.tiered.end = Offset(TIERED_END);
+    log
+}
+
+fn copy(from: &KafkaLog) -> Moved {
     let job = Job {
         dir: LogDir { name: "orders-0".into(), log: LogId(1) },
         name: "orders",
         topic: TopicId::default(),
         index: 0,
-        from: &from,
+        from,
         cut: None,
         is_compacted: false,
         is_rewound: false,
         was_copy: false,
     };
     let (data, course) = (Path::new("data"), Course::default());
-    let moved = copy_from(&Sink, &job, &from, data, Earlier::default(), &course).unwrap();
-    assert!(moved.ended.iter().all(|ended| *ended == (PRODUCER, start, Marker::Commit)));
+    let moved = copy_from(&Sink, &job, from, data, Earlier::default(), &course).unwrap();
     assert_eq!(moved.saved.transactions.open().count(), 0);
+    moved
+}
+
+/// Copies a log that starts with a record of the producer, and has lost the next offset. Returns
+/// how many transactions the copy commits, and how many it aborts.
+fn outcomes(start: u64, sequence: i32, goes_on: bool) -> (usize, usize) {
+    let first = record(start).producer(PRODUCER, 0, sequence).transactional();
+    let batches = [first].into_iter().chain(goes_on.then(|| record(start + 2)));
+    let mut from = log(start, start + 2 + u64::from(goes_on), batches);
+    (from.tiered_commits.at, from.tiered_commits.epochs) = (TIERED_END, [(PRODUCER, 0)].into());
+    let moved = copy(&from);
+    assert!(moved.ended.iter().all(|ended| *ended == (PRODUCER, start, Marker::Commit)));
     (moved.ended.len(), moved.doubted.len())
+}
+
+#[test]
+fn the_transaction_after_an_aborted_tiered_one_stays_committed() {
+    let next = record(TIERED_END + 2).producer(PRODUCER, 0, 5).transactional();
+    let commit = Marker::Commit.batch(100, PRODUCER, 0, 0).base_offset(TIERED_END as i64 + 3);
+    let batches = [record(TIERED_END), next, commit.leader_epoch(0)];
+    let mut from = log(TIERED_END, TIERED_END + 4, batches.into_iter());
+    from.tiered_aborts = vec![(PRODUCER, TIERED_END - 1)];
+    assert_eq!(copy(&from).doubted, [(PRODUCER, TIERED_END - 1)]);
 }
 
 #[test]
