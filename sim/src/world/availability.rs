@@ -170,15 +170,17 @@ impl World {
             && members.voters.iter().filter(|id| counts(**id)).count() >= wanted
     }
 
-    /// Whether a replica has a corrupt segment whose new copy would not fit its disk.
+    /// Whether a replica cannot acknowledge appends because of a corrupt segment whose new copy
+    /// would not fit its disk.
     fn lacks_space_for_repair(&self, id: u32, log: LogId) -> bool {
+        let Some(own) = self.replica_on(id, log) else { return false };
         let (node, sizes) = (&self.nodes[id as usize], &self.scenario.storage);
         let (storage, kept) = (node.shard.node().storage(), sizes.reserve_bytes * 5 / 4);
-        let is_corrupt = |s: &&Segment| storage.faulty(log).touches(s.base, s.next);
-        self.has_harmed_a_disk()
-            && storage.contains(log)
-            && (storage.segments(log).iter().filter(is_corrupt))
-                .any(|segment| node.platter.free() <= kept + segment.bytes)
+        let from = own.lacks().map_or(own.high_watermark(), |_| own.start());
+        let blocks =
+            |s: &&Segment| from < s.next && storage.faulty(log).touches(s.base.max(from), s.next);
+        let mut blocking = storage.segments(log).iter().filter(blocks);
+        self.has_harmed_a_disk() && blocking.any(|s| node.platter.free() <= kept + s.bytes)
     }
 
     fn healthy_replicas(&self, majority: &Majority, log: LogId) -> Vec<&Replica> {

@@ -327,6 +327,7 @@ impl Trial<'_> {
             };
             let disks = || self.world(|w| w.nodes.iter().map(|n| n.platter.capacity).collect());
             let sizes: Vec<u64> = disks();
+            let has_grown = || disks().iter().zip(&sizes).any(|(now, before)| now > before);
             match self.attempt(run < runs, &|| self.back_up_once(dir))? {
                 None => {
                     *promise = now;
@@ -346,7 +347,7 @@ impl Trial<'_> {
                 Some((error, false)) if is_outrun(&error) => self.machine.stop_writers(),
                 Some((error, _))
                     if error.is::<cluster::Transient>()
-                        && (disks() != sizes || self.world(World::add_requested_space)?) =>
+                        && (has_grown() || self.world(World::add_requested_space)?) =>
                 {
                     let name = "a backup that times out until a full disk is enlarged";
                     self.world(|world| world.ledger.tolerates(name, true));

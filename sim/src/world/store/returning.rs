@@ -222,7 +222,7 @@ impl World {
         })
     }
 
-    fn replica_on(&self, id: u32, log: LogId) -> Option<&Partition> {
+    pub(in crate::world) fn replica_on(&self, id: u32, log: LogId) -> Option<&Partition> {
         self.nodes[id as usize].shard.node().partitions().get(&log)
     }
 
