@@ -135,7 +135,9 @@ impl LoadMeter {
     /// Begins a report, unless this controller is getting one.
     pub fn request(&mut self, local: &Local, to: NodeId, now: Mono) {
         let is_running = self.pass.is_some_and(|pass| pass.to == to);
-        if self.config.is_some() && local.stage == Stage::Serving && !is_running {
+        // A shutdown does not end while the disk hangs, and the controller must learn why.
+        let has_logs = matches!(local.stage, Stage::Serving | Stage::Draining);
+        if self.config.is_some() && has_logs && !is_running {
             let since = std::mem::replace(&mut self.reported_at, now);
             self.pass = Some(Pass { to, index: 0, since });
             self.reports += 1;
