@@ -23,6 +23,7 @@ use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Offset};
 use sordini_mutant::mutant;
 use sordini_raft::NodeId;
+use sordini_raft::consensus::Configuration;
 use sordini_raft::consensus::{Follower, ReplicaId};
 
 /// A learner becomes a voter once it lacks at most this many records.
@@ -214,6 +215,10 @@ impl Controller {
                         return None;
                     }
                     let record = self.proposed.next_members(place, progress.get(&log)?, is_up)?;
+                    let before = partition.map(|partition| &partition.members);
+                    if may_lose_quorum(replicas, local, before, &record) {
+                        return None;
+                    }
                     if let Some(partition) = waiting {
                         let for_repairs = is_repair(&self.proposed, log);
                         let count = || self.free_copies(replicas, local, peers, for_repairs);
@@ -403,4 +408,27 @@ fn resend_voters(replicas: &Replicas, peers: &mut Peers) {
     let lacking: Vec<NodeId> = lacking.map(|f| f.id.node).collect();
     let frame = Frame::Members(members);
     lacking.into_iter().for_each(|node| peers.say(node, &frame, &[]));
+}
+
+/// Whether a record begins a change to voters of which too few have acknowledged the committed
+/// metadata. A node that has just vanished still counts as reachable, and a joint configuration
+/// without a quorum cannot be undone. `before` has a partition's members: its leader vouches for the
+/// new ones, so only a shrink is at risk.
+fn may_lose_quorum(
+    replicas: &Replicas,
+    local: &Local,
+    before: Option<&Configuration>,
+    record: &MetadataRecord,
+) -> bool {
+    let MetadataRecord::MembersChanged { members: Configuration { incoming, .. }, .. } = record
+    else {
+        return false;
+    };
+    if incoming.is_empty() || before.is_some_and(|set| set.voters.len() <= incoming.len()) {
+        return false;
+    }
+    let log = &replicas.partition(LogId::METADATA).replicated.replica;
+    let current = log.followers().iter().filter(|one| one.ack.held >= Some(log.high_watermark()));
+    let current = Vec::from_iter(current.map(|one| one.id.node).chain([local.me()]));
+    incoming.iter().filter(|id| current.contains(&id.node)).count() <= incoming.len() / 2
 }
