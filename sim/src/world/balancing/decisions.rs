@@ -164,7 +164,7 @@ impl World {
             let fails = |check| move |why| Failure::new(check, format!("{one}, but {why}"));
             case.permission(one, goal, &after).map_err(fails(CALM))?;
             case.budget(one, &after).map_err(fails(CALM))?;
-            case.cause(one, goal).map_err(fails(CALM))?;
+            case.cause(one, goal, &after).map_err(fails(CALM))?;
             case.space(one, &after).map_err(fails(HARMLESS))?;
             case.racks(one, goal).map_err(fails(HARMLESS))?;
             judged += 1;
@@ -364,7 +364,7 @@ impl Case<'_> {
     }
 
     /// What the reason claims was true.
-    fn cause(&self, one: &Move, goal: Goal) -> Result<(), String> {
+    fn cause(&self, one: &Move, goal: Goal, after: &Decisions) -> Result<(), String> {
         let (timeline, settings) = (self.timeline, &self.layout.settings);
         if goal == Goal::Replication && !settings.is_forced {
             let grace = match one.reason {
@@ -385,6 +385,7 @@ impl Case<'_> {
             let is_down = |sample: &&Sample| sample.states[**id as usize] == State::Down;
             let joined = timeline.samples().iter().find(|s| !is_down(s)).map_or(one.at, |s| s.at);
             !self.before.lost.contains(*id)
+                && !after.lost.contains(*id)
                 && window.iter().filter(|s| s.at > joined).filter(is_down).count() >= 2
         };
         match self.layout.nodes.keys().find(was_down) {
