@@ -220,6 +220,10 @@ impl World {
                 line = format!("{command} --stopped {id} --execute --timeout 2");
                 exit = world.command(&line)?;
             }
+            if describe(&line, &exit).contains("run `sordini cluster features --upgrade`") {
+                line = "cluster features --upgrade --yes --timeout 2".into();
+                exit = world.command(&line)?;
+            }
             Ok(Some(format!("{name}-{index} has no leader, and {}", describe(&line, &exit))))
         })
     }
