@@ -68,11 +68,11 @@ impl Planner {
             self.plan(p, &running.replicas, Reason::Cancelled, cause);
         } else if facts.is_stalled && facts.has_leader {
             self.review_stalled(p, &running, percent);
+        } else if !facts.has_leader && dead.is_some() {
+            self.block(Goal::Replication, Obstacle::NoLeader, dead, Some(p));
         } else if let Some(goal) = goal.filter(|_| facts.is_outrun || !facts.has_leader) {
             let obstacle = if facts.has_leader { Obstacle::Outrun } else { Obstacle::NoLeader };
             self.block(goal, obstacle, None, Some(p));
-        } else if !facts.has_leader && dead.is_some() {
-            self.block(Goal::Replication, Obstacle::NoLeader, dead, Some(p));
         } else if facts.reason == Reason::Operator {
             let is_over =
                 |(node, _): &&(usize, u64)| layout.room(*node, 100).is_some_and(|r| r < 0);
