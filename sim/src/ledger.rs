@@ -194,6 +194,8 @@ impl RestartSnapshots {
 pub struct Ledger {
     /// Whether the brokers are one cluster.
     pub is_cluster: bool,
+    /// When the last of the bytes that were sent so far will reach its node.
+    pub last_arrival: Nanos,
     /// Whether topics may be tiered.
     pub is_tiered: bool,
     /// The nodes, as their operator sees them.

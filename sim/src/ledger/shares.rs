@@ -126,7 +126,7 @@ pub struct Window {
     pub topic: String,
     /// By offset.
     pub records: BTreeMap<i64, History>,
-    /// When each fetch was given up that may have acquired records unseen, ascending.
+    /// Until when each fetch that was given up may have acquired records unseen, ascending.
     pub lost_fetches: Vec<Nanos>,
     /// In the order of the responses.
     pub progress: Vec<Progress>,

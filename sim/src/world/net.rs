@@ -253,6 +253,7 @@ impl World {
         let lasts = bytes * byte_ns;
         let at = link.inward.send(self.now, delay, lasts, piece);
         self.heap.push(at, WorldEvent::Inward { conn });
+        self.ledger.last_arrival = self.ledger.last_arrival.max(at);
         self.tell_as(Kind::Send { to, arrives: at }, from, || text.unwrap_or_default());
     }
 

@@ -164,9 +164,10 @@ impl Sessions {
         if let Some(sent) = self.sent.take() {
             sent.acks.keys().for_each(|key| self.record_acks(ctx, &sent, *key, None));
             self.note_settings(ctx, ctx.wall_ms);
-            let (now, group) = (ctx.now, ctx.ledger.share_group(&self.group));
+            let until = ctx.now.max(ctx.ledger.last_arrival);
+            let group = ctx.ledger.share_group(&self.group);
             for key in self.all[&sent.node].fetched.iter().filter(|_| sent.call == Call::Fetch) {
-                group.windows.get_mut(key).expect("it was fetched").lost_fetches.push(now);
+                group.windows.get_mut(key).expect("it was fetched").lost_fetches.push(until);
             }
             self.is_ambiguous = true;
         }
