@@ -30,8 +30,9 @@ const FOUND_MS: u64 = 60_000;
 /// The checks that precede the deletion of local segments.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rechecks {
-    /// For each log that waits, the offset below which its chunks were found, and when.
-    found: BTreeMap<LogId, (Offset, Mono)>,
+    /// For each log that waits, the chunks that were found, and when the last one was. Another
+    /// upload of the same offsets needs its own read.
+    found: BTreeMap<LogId, (BTreeSet<ChunkName>, Mono)>,
     reading: BTreeMap<LogId, Check>,
     /// The logs whose check has failed. They wait for their next periodic visit, so a store that
     /// loses everything gets one upload in an interval.
@@ -101,8 +102,8 @@ impl Tiering {
         };
         let (own, partition) = (&mut self.rechecks, replicas.partition(log));
         let (place, start) = (partition.place(), partition.start());
-        let found = own.found.get(&log).filter(|(_, at)| cx.now() < at.after_ms(FOUND_MS));
-        let found = found.map_or(start, |(found, _)| *found);
+        let chunks = replicas.metadata.manifest(place).map_or(&[][..], |m| m.chunks_from(start));
+        let found = own.found_until(log, chunks, cx.now()).unwrap_or(start);
         let found = own.first_reported(replicas, log).map_or(found, |at| at.min(found)).max(start);
         let later = replicas.metadata.manifest(place).map_or(&[][..], |m| m.chunks_from(found));
         let next = later.iter().find(|chunk| !chunk.is_gap()).copied();
@@ -191,7 +192,9 @@ impl Tiering {
             }
             Finding::Intact(_) => {
                 own.reported.remove(&(log, chunk.name));
-                own.found.insert(log, (chunk.next, cx.now()));
+                let (names, at) = own.found.entry(log).or_default();
+                names.insert(chunk.name);
+                *at = cx.now();
             }
         }
         replicas.tiered_changes.insert(log);
@@ -225,6 +228,18 @@ fn last_segment_end(replicas: &Replicas, log: LogId, limit: Offset) -> Option<Of
 }
 
 impl Rechecks {
+    /// The offset up to which all of a log's `chunks` were found. Forgets outdated reads.
+    fn found_until(&mut self, log: LogId, chunks: &[Chunk], now: Mono) -> Option<Offset> {
+        let (names, at) = self.found.get_mut(&log)?;
+        if at.after_ms(FOUND_MS) <= now {
+            names.clear();
+        }
+        let first = chunks.first()?.name.base;
+        names.retain(|name| first <= name.base);
+        let objects = chunks.iter().filter(|chunk| !chunk.is_gap());
+        objects.take_while(|chunk| names.contains(&chunk.name)).last().map(|chunk| chunk.next)
+    }
+
     /// The base offset of a log's first reported chunk that still has local records.
     fn first_reported(&self, replicas: &Replicas, log: LogId) -> Option<Offset> {
         let own = self.reported.range((log, ChunkName::default())..).take_while(|id| id.0 == log);
