@@ -190,17 +190,19 @@ impl Tiering {
     ) {
         let own = &mut self.last_copies.asides;
         let (id, check) = own.reading.take().expect("it waits for its read");
-        let Object::Chunk(_, chunk) = check.object.as_listed(&replicas.metadata) else {
+        let Object::Chunk(place, chunk) = check.object.as_listed(&replicas.metadata) else {
             unreachable!("only chunks are read")
         };
         let audit = own.audits.get_mut(&id).expect("it was reading");
+        let listed = replicas.metadata.manifest(place).and_then(|own| own.object(chunk.name));
         match check.judge(result) {
             Finding::Suspect(again) | Finding::Unknown(again) => own.read(replicas, id, again),
             Finding::Intact(_) => {
                 // The chunks before a lost one may have been read long ago.
                 audit.read = match audit.failure.take() {
                     Some((_, Damage::Missing | Damage::Corrupt)) => Offset(0),
-                    _ => chunk.next,
+                    // The chunk that has replaced it needs its own read.
+                    _ => listed.map_or(audit.read, |chunk| chunk.next),
                 };
                 own.queue.insert((Mono(0), id));
                 own.advance(replicas, cx);
