@@ -1,5 +1,6 @@
 //! `sordini restore` keeps transactions and groups consistent, and lists what it leaves out.
 
+use super::bucket::files;
 use super::cluster::partition_dir;
 use super::{check, hasty, ok, run};
 use crate::process::until;
@@ -170,4 +171,31 @@ fn a_damaged_abort_marker_commits_nothing() {
     let restored = Shell::new(&new);
     assert_eq!(restored.ok("consume debit --committed"), "next\nlast\n");
     assert_eq!(restored.ok("consume debit"), "aborted\nnext\nlast\n");
+}
+
+#[test]
+fn damaged_decisions_abort_an_open_transaction_only_with_consent() {
+    let dir = scratch();
+    let (data, new) = (dir.path().join("data"), dir.path().join("new"));
+    let shell = Shell::new(&data);
+    shell.ok("topic create debit");
+    shell.ok("topic create credit");
+    let cluster = &mut connect(&shell.broker.addr.to_string());
+    transfer(cluster, "open", None).expect("written");
+    let instant = instant();
+    shell.broker.stop();
+    for (path, mut bytes) in files(&data) {
+        let is_segment = path.extension().is_some_and(|extension| extension == "log");
+        if is_segment && path.to_string_lossy().contains("__transaction_state") && bytes.len() > 30
+        {
+            bytes[30] ^= 1;
+            fs::write(path, bytes).expect("written");
+        }
+    }
+    let refused = run("restore", &data, &new, &["--until", &instant]);
+    let said = text(&refused.stderr);
+    assert!(!refused.status.success() && said.contains("may have been committed"), "{said}");
+    let said = ok(&run("restore", &data, &new, &["--until", &instant, "--skip-damaged"]));
+    assert!(said.contains("open transactions may be aborted"), "{said}");
+    assert_eq!(Shell::new(&new).ok("consume debit --committed"), "");
 }

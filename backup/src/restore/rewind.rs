@@ -5,6 +5,7 @@
 //! its markers are not written at the same time, and a lagging replica may lack one. The
 //! coordinator's log then tells whether it had been decided.
 
+use crate::Remedy;
 use crate::disk::Disk;
 use crate::host::{Course, Host, Total};
 use crate::import::kafka::{KafkaLog, Place, Source};
@@ -94,6 +95,7 @@ pub fn plan(
     source: &mut Source,
     point: &Point,
     is_clustered: bool,
+    skip_damaged: bool,
 ) -> Result<BTreeMap<Place, Cut>> {
     let time_ms = point.time_ms.unwrap_or(i64::MAX);
     let total = Total::Bytes(source.logs.values().map(KafkaLog::bytes).sum());
@@ -117,6 +119,14 @@ pub fn plan(
     for (_, log) in source.logs.iter().filter(|((topic, _), _)| topic == TRANSACTION_TOPIC) {
         let damage = decider.read(host.disk(), log)?.into_iter();
         notes.extend(damage.map(|what| format!("{what}; open transactions may be aborted")));
+    }
+    let is_undecided = scans.values().flat_map(|scan| scan.late.values()).any(|t| !t.is_decided);
+    if is_undecided && !notes.is_empty() && !skip_damaged {
+        notes.iter().for_each(|note| host.warn(note));
+        return Err(Remedy::SkipDamaged.error(format!(
+            "{TRANSACTION_TOPIC} is damaged (see above), so an open transaction may have been \
+             committed; --skip-damaged aborts it"
+        )));
     }
     let cuts = scans.iter().map(|(place, scan)| (place.clone(), scan.cut())).collect();
     notes.extend(losses(source, &scans, &cuts));
