@@ -193,7 +193,7 @@ fn copy_from(
         }
         let (source, at) = (origin.segment.base, Wall(origin.segment.written_ms));
         if is_hole {
-            copy.end_before(batch, start, (source, at))?;
+            copy.end_before(batch, from, (source, at))?;
         }
         match copy.abort_instead(batch).or_else(|| rolled_back(from, batch)) {
             Some(abort) => copy.batch(&abort.view(), source, at)?,
@@ -344,8 +344,14 @@ impl<'a> Move<'a> {
     }
 
     /// Ends as many open transactions as the hole before a batch has offsets for markers.
-    /// `origin` is that batch's segment and time, in case the log begins with the hole at `start`.
-    fn end_before(&mut self, next: &BatchView<'_>, start: u64, origin: (u64, Wall)) -> Result<()> {
+    /// `origin` is that batch's segment and time, in case the log begins with the hole.
+    fn end_before(
+        &mut self,
+        next: &BatchView<'_>,
+        from: &KafkaLog,
+        origin: (u64, Wall),
+    ) -> Result<()> {
+        let start = from.first();
         let hole = self.saved.end.0.max(start);
         let room = (next.base_offset() as u64).saturating_sub(hole) as usize;
         let commits = self.tiered_commits.take_at(hole);
@@ -361,7 +367,7 @@ impl<'a> Move<'a> {
                 let first = self.saved.transactions.first_of(id).expect("it is open");
                 self.doubted.push((id, first.0));
                 // One that began in the chunks is known to be aborted, so a commit ends another.
-                if first.0 < start {
+                if from.tiered_aborts.iter().any(|(of, at)| (*of, *at) == (id, first.0)) {
                     self.doubtful.remove(&id);
                 }
                 let (epoch, coordinator) = self.epochs_of(id);

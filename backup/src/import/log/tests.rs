@@ -141,3 +141,14 @@ fn a_transaction_that_may_be_a_later_one_is_aborted() {
         assert_eq!(outcomes(TIERED_END, 0, goes_on), (0, 1), "a first sequence, {goes_on}");
     }
 }
+
+#[test]
+fn a_transaction_from_before_the_log_start_is_aborted_on_both_sides_of_a_hole() {
+    let [first, last] =
+        [0, 2].map(|n| record(TIERED_END + n as u64).producer(PRODUCER, 0, n).transactional());
+    let commit = Marker::Commit.batch(100, PRODUCER, 0, 0).base_offset(TIERED_END as i64 + 3);
+    let mut from =
+        log(TIERED_END, TIERED_END + 4, [first, last, commit.leader_epoch(0)].into_iter());
+    from.start = TIERED_END + 1;
+    assert_eq!(copy(&from).doubted, [(PRODUCER, TIERED_END), (PRODUCER, TIERED_END + 2)]);
+}
