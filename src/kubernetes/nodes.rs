@@ -221,9 +221,10 @@ pub fn settle(release: &Release, broker: &BrokerArg) -> Result<()> {
         if claim.leaving() == Some(members.0.cluster_id.as_str()) && !members.has(claim.node) {
             // It stays marked, so the next upgrade tries again.
             if claim.is_kept() || has_lost_chunks(&mut broker.connect()?) != Some(false) {
+                // A new controller knows of a corrupt chunk only once it has been read again.
                 eprintln!(
-                    "keeping {}, which {KEEPS_RECORDS}: delete it once `sordini store status` \
-                     shows no lost chunks",
+                    "keeping {}, which {KEEPS_RECORDS}: consume the tiered topics from their \
+                     start, and delete it if `sordini store status` then shows no lost chunks",
                     claim.object.name()
                 );
                 continue;

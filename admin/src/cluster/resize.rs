@@ -226,7 +226,8 @@ pub fn decommission(args: &DecommissionArgs) -> Result<()> {
     };
     let advice = match has_losses {
         Some(true) => {
-            "keep its data directory while `sordini store status` shows lost chunks. `sordini \
+            "keep its data directory while `sordini store status` shows lost chunks; after an \
+             election, consume the tiered topics from their start to find them again. `sordini \
              restore --local-only` reads its replicas, and `sordini import` its -kept directories"
         }
         Some(false) => "its data directory can be deleted",
