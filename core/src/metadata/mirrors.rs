@@ -250,11 +250,12 @@ impl Metadata {
     /// The same for a copy whose lifted fence a delayed request can still bring back.
     pub(crate) fn refusal_for_late_fence(&self, topic: TopicId, now_ms: i64) -> Option<String> {
         let entry = self.mirrors.topics.get(&topic).filter(|e| e.phase.is_copy() && e.is_lifted)?;
-        let left_ms = LATE_FENCE_MS.saturating_sub(now_ms.abs_diff(entry.since_ms));
+        // The mirror's last look at the source usually ends the wait after half of this.
+        let left_ms = (2 * LATE_FENCE_MS).saturating_sub(now_ms.abs_diff(entry.since_ms));
         (left_ms > 0).then(|| {
             format!(
                 "a delayed request of the mirror {} may still fence this topic on its source, and \
-                 nothing would lift that fence: try again in {} s",
+                 nothing would lift that fence: try again in at most {} s",
                 entry.mirror,
                 left_ms.div_ceil(1000)
             )
