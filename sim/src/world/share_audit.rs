@@ -237,6 +237,7 @@ impl World {
                 response.into_iter().flat_map(|r| r.responses).flat_map(|t| t.partitions).next();
             let window = self.ledger.share_group(name).windows.get_mut(&key).expect("it is known");
             window.lost_fetches.extend(is_lost.then_some(answered));
+            window.lost_fetches.sort_unstable();
             let confirmed =
                 data.as_ref().filter(|d| d.acknowledge_error_code == 0).map(|_| answered);
             for (offset, of) in held.drain(..) {
