@@ -26,6 +26,8 @@ const FULL_READS_MAX: u64 = 2;
 const REPORTS_MAX: (usize, u64) = (4, 1000);
 /// How long a successful read counts, ms.
 const FOUND_MS: u64 = 60_000;
+/// How long a gap waits for other replicas to repair its corrupt records, ms. They may have none.
+const REPAIR_MS: u64 = 600_000;
 
 /// The checks that precede the deletion of local segments.
 #[derive(Clone, Debug, Default)]
@@ -45,6 +47,8 @@ pub(super) struct Rechecks {
     reported: BTreeSet<(LogId, ChunkName)>,
     /// The chunks that this node has recently reported to the controller, and when.
     told: BTreeMap<ChunkName, Mono>,
+    /// The gaps with corrupt local records, and since when.
+    corrupt: BTreeMap<(LogId, ChunkName), Mono>,
     warning: Warning,
 }
 
@@ -95,7 +99,10 @@ impl Tiering {
         is_periodic: bool,
     ) -> Option<Offset> {
         // The disks have the only copy of these records.
-        let gap = local_gaps(replicas, log).find(|gap| self.uploads.can_repair(replicas, log, gap));
+        let gap = local_gaps(replicas, log).find(|gap| {
+            self.uploads.can_repair(replicas, log, gap)
+                || self.rechecks.awaits_repair(replicas, log, gap, cx.now())
+        });
         let wanted = match gap.filter(|gap| gap.name.base < wanted) {
             Some(gap) => last_segment_end(replicas, log, gap.name.base)?,
             None => wanted,
@@ -231,13 +238,23 @@ impl Rechecks {
     /// The offset up to which all of a log's `chunks` were found. Forgets outdated reads.
     fn found_until(&mut self, log: LogId, chunks: &[Chunk], now: Mono) -> Option<Offset> {
         let (names, at) = self.found.get_mut(&log)?;
-        if at.after_ms(FOUND_MS) <= now {
+        // On a slow link, the next read may take longer than that.
+        if at.after_ms(FOUND_MS) <= now && !self.reading.contains_key(&log) {
             names.clear();
         }
         let first = chunks.first()?.name.base;
         names.retain(|name| first <= name.base);
         let objects = chunks.iter().filter(|chunk| !chunk.is_gap());
         objects.take_while(|chunk| names.contains(&chunk.name)).last().map(|chunk| chunk.next)
+    }
+
+    /// Whether a gap has corrupt records that the other replicas may still repair.
+    fn awaits_repair(&mut self, replicas: &Replicas, log: LogId, gap: &Chunk, now: Mono) -> bool {
+        let partition = replicas.partition(log);
+        let base = gap.name.base.max(partition.start());
+        partition.replicated.is_shared()
+            && replicas.storage().faulty(log).touches(base, gap.next)
+            && now < self.corrupt.entry((log, gap.name)).or_insert(now).after_ms(REPAIR_MS)
     }
 
     /// The base offset of a log's first reported chunk that still has local records.
@@ -252,6 +269,10 @@ impl Rechecks {
         for id in Vec::from_iter(own.copied().filter(|id| !is_local(replicas, *id))) {
             self.reported.remove(&id);
         }
+        self.corrupt.retain(|(log, name), _| {
+            replicas.partitions.contains_key(log)
+                && local_gaps(replicas, *log).any(|gap| gap.name == *name)
+        });
     }
 
     fn read(&mut self, replicas: &mut Replicas, log: LogId, check: Check) {

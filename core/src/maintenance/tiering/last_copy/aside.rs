@@ -1,6 +1,6 @@
 //! Removes the records that a replica has set aside, once it has read all their chunks.
 
-use super::REREAD_MS;
+use super::{FOUND_MS, REREAD_MS};
 use crate::base::store_status::SET_ASIDE;
 use crate::context::{Context, Stage};
 use crate::maintenance::tiering::scrub::{Check, Damage, Finding, Object, Part};
@@ -41,6 +41,8 @@ struct Audit {
     read: Offset,
     /// The last chunk that was not.
     failure: Option<(Object, Damage)>,
+    /// Until when the earlier reads count, if a later one has failed.
+    expires: Option<Mono>,
 }
 
 impl Asides {
@@ -198,20 +200,24 @@ impl Tiering {
         match check.judge(result) {
             Finding::Suspect(again) | Finding::Unknown(again) => own.read(replicas, id, again),
             Finding::Intact(_) => {
-                // The chunks before a lost one may have been read long ago.
-                audit.read = match audit.failure.take() {
-                    Some((_, Damage::Missing | Damage::Corrupt)) => Offset(0),
+                audit.failure = None;
+                // What ends a loss or a long outage may not have brought the earlier chunks back.
+                audit.read = match audit.expires.take().is_some_and(|at| at <= cx.now()) {
+                    true => Offset(0),
                     // The chunk that has replaced it needs its own read.
-                    _ => listed.map_or(audit.read, |chunk| chunk.next),
+                    false => listed.map_or(audit.read, |chunk| chunk.next),
                 };
                 own.queue.insert((Mono(0), id));
                 own.advance(replicas, cx);
             }
             Finding::Lost(damage) => {
                 audit.failure = Some((check.object, damage));
+                let is_lost = !matches!(damage, Damage::Unreadable);
+                let expires = audit.expires.unwrap_or(cx.now().after_ms(FOUND_MS));
+                audit.expires = Some(if is_lost { cx.now() } else { expires });
                 own.postpone(cx, id);
                 own.due = cx.now().after_ms(REREAD_MS.0);
-                if !matches!(damage, Damage::Unreadable) {
+                if is_lost {
                     self.report_unreadable(replicas, cx, id.0, chunk.name);
                 }
             }

@@ -18,6 +18,7 @@ use super::{Tiering, Warning};
 use crate::base::store_status::KEEPS_RECORDS;
 use crate::context::{Context, Stage};
 use crate::metadata::FeatureLevel;
+use crate::metadata::remote::Chunk;
 use crate::replicas::Replicas;
 use crate::replicas::events::Inbound;
 use crate::replicas::remote::Purpose;
@@ -113,9 +114,13 @@ impl Tiering {
         let is_current =
             mutant!(O50, partition.followed_in == contact.number, partition.followed_in > 0);
         // A follower reports a former leader's start only once it is durable, which can take long,
-        // and the response to a repair request has a start of any age.
-        let may_be_old = !matches!(message.body, Body::Append(_) | Body::Voted { .. })
-            && partition.offloaded_by(&message.body).is_some();
+        // and the response to a repair request has a start of any age. So has a node that leads
+        // again, after a leader that this replica never heard.
+        let known = partition.replicated.replica.standing();
+        let is_from_leader = matches!(message.body, Body::Append(_))
+            && known.epoch == message.epoch
+            && known.leader.is_some();
+        let may_be_old = !is_from_leader && partition.offloaded_by(&message.body).is_some();
         if is_current && !may_be_old {
             return false;
         }
@@ -348,6 +353,8 @@ impl LastCopies {
         let Object::Chunk(_, chunk) = check.object.as_listed(&replicas.metadata) else {
             unreachable!("only chunks are read")
         };
+        let from = if check.part == Part::Whole { audit.whole } else { audit.footers };
+        let is_next = first_object(replicas, log, from).is_some_and(|one| one.name == chunk.name);
         match (check.judge(result), &mut audit.loss) {
             _ if !is_needed(replicas, log, check) => {}
             (_, Some(Loss { check: failed, .. }))
@@ -366,6 +373,8 @@ impl LastCopies {
                 self.read(replicas, log, again);
                 return None;
             }
+            // The reads have begun again since this one was sent.
+            (Finding::Intact(_), None) if !is_next => {}
             (Finding::Intact(_), None) if check.part == Part::Whole => {
                 (audit.whole, self.whole_read_at) = (chunk.next, now);
             }
@@ -415,7 +424,10 @@ impl Audit {
     /// A report that is not repeated becomes this replica's own loss, which a read must clear. A
     /// new controller may only have forgotten it.
     fn expire_report(&mut self, replicas: &Replicas, log: LogId, now: Mono) {
-        self.reported = self.reported.filter(|report| self.heeds(replicas, log, report, now));
+        if self.reported.is_some_and(|report| !self.heeds(replicas, log, &report, now)) {
+            self.reported = None;
+            self.resume(now);
+        }
         if let Some(old) = self.reported.take_if(|one| one.checked_at.after_ms(WAIT_MS) <= now) {
             self.loss.get_or_insert(Loss { checked_at: Mono(0), ..old });
         }
@@ -427,10 +439,9 @@ impl Audit {
         let manifest = replicas.metadata.manifest(place)?;
         let (start, target) = (local.start.max(manifest.start), self.target);
         let read = |from: Offset, part| {
-            let from = Some(from.max(start)).filter(|from| *from < target)?;
-            let chunk = manifest.chunks_from(from).iter().find(|chunk| !chunk.is_gap())?;
-            let object = Object::Chunk(place, *chunk);
-            (chunk.name.base < target).then(|| Check::new(object, part))
+            let chunk = first_object(replicas, log, from)?;
+            let is_due = from.max(start).max(chunk.name.base) < target;
+            is_due.then(|| Check::new(Object::Chunk(place, *chunk), part))
         };
         let footer = read(self.footers, Part::Summary);
         if footer.is_some() && std::mem::take(&mut self.is_unlisted) {
@@ -442,6 +453,14 @@ impl Audit {
             mutant!(O49, read(self.whole, Part::Whole), None)
         })
     }
+}
+
+/// The first chunk with an object that ends after `from` and the replica's start.
+fn first_object(replicas: &Replicas, log: LogId, from: Offset) -> Option<&Chunk> {
+    let (place, local) = replicas.local_records(log)?;
+    let manifest = replicas.metadata.manifest(place)?;
+    let later = manifest.chunks_from(from.max(local.start).max(manifest.start));
+    later.iter().find(|chunk| !chunk.is_gap())
 }
 
 /// Below that feature level, no command could end a wait.
