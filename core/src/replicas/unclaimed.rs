@@ -104,7 +104,8 @@ impl Unclaimed {
     }
 }
 
-/// Quarantines the replicas of the logs whose last hard state recovery could not read.
+/// Quarantines the replicas of the logs whose last hard state recovery could not read. Fails
+/// if that would discard a partition's only copy.
 pub(super) fn quarantine(
     storage: &mut Storage,
     node: NodeId,
@@ -112,7 +113,7 @@ pub(super) fn quarantine(
     proposed: &Metadata,
     logs: &[LogId],
     saved: &mut BTreeMap<LogId, Saved>,
-) {
+) -> Result<(), String> {
     let own =
         saved.get(&LogId::METADATA).map(|saved| saved.kept.directory_id()).unwrap_or_default();
     let is_own = |id: ReplicaId| id.node == node && DirectoryId::of(id) == own;
@@ -124,13 +125,22 @@ pub(super) fn quarantine(
         });
         let (name, members) = found.map_or((log.to_string(), None), |(n, m)| (n, Some(m)));
         let kept = &mut saved.entry(log).or_default().kept;
-        let me = kept.incarnation().on(node);
-        let is_sole = |members: &Configuration| members.is_quorum(|id| id == me && is_own(id));
-        let outcome = match members {
-            Some(members) if is_sole(members) && is_sole(&kept.hard.configuration) => {
+        let sole = members.and_then(|members| {
+            let is_sole = |me: &ReplicaId| is_own(*me) && members.is_quorum(|id| id == *me);
+            members.voters.iter().copied().find(is_sole)
+        });
+        let outcome = match members.zip(sole) {
+            Some((members, me)) if can_continue(kept, me) => {
+                kept.life = me.life;
                 kept.hard.epoch += SKIPPED_EPOCHS;
                 (kept.hard.voted_for, kept.hard.configuration) = (None, members.clone());
                 "it has no other replica, and continues in a later epoch"
+            }
+            Some(_) if storage.start(log) < storage.end(log) => {
+                return Err(format!(
+                    "the state of the only replica of {name} is corrupt on disk. Rescue its \
+                     records with `sordini restore`, and give this node an empty data directory"
+                ));
             }
             _ => {
                 let version = members.map_or(u64::MAX, |members| members.version);
@@ -145,5 +155,35 @@ pub(super) fn quarantine(
         ctx.facts.push(Fact::Warning(format!(
             "{name}: the state of this node's replica is corrupt on disk: {outcome}"
         )));
+    }
+    Ok(())
+}
+
+/// Whether the state before the lost one shows that no leader can have been elected without `me`.
+fn can_continue(before: &Kept, me: ReplicaId) -> bool {
+    let members = &before.hard.configuration;
+    let is_new = before.life == 0 && members.voters.is_empty() && added_in(me) == 0;
+    is_new
+        || before.life == me.life && (members.is_quorum(|id| id == me) || members.incoming == [me])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sole_voter_continues_if_it_is_new_or_was_needed_in_every_quorum() {
+        let [me, b, c] = [1, 2, 3].map(|node| DirectoryId(1 << 40).first_replica(NodeId(node)));
+        let before = |voters: &[ReplicaId], incoming: &[ReplicaId]| {
+            let mut kept = Kept { life: me.life, ..Kept::default() };
+            kept.hard.configuration.voters = voters.to_vec();
+            kept.hard.configuration.incoming = incoming.to_vec();
+            kept
+        };
+        assert!(can_continue(&Kept::default(), me));
+        assert!(can_continue(&before(&[me], &[]), me));
+        assert!(can_continue(&before(&[me, b, c], &[me]), me));
+        assert!(!can_continue(&before(&[me, b, c], &[]), me));
+        assert!(!can_continue(&Kept { life: Kept::LOST, ..Kept::default() }, me));
     }
 }
