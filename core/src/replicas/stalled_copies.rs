@@ -13,9 +13,18 @@ const STALL_MS_MIN: u64 = 3000;
 /// The version of a replica set, and the end of its slowest learner if that has responded.
 type Position = (u64, Option<u64>);
 
-/// By log with learners: how far they have come at best, and when.
+/// By log with learners.
 #[derive(Clone, Debug, Default)]
-pub(super) struct StalledCopies(BTreeMap<LogId, (Position, Mono)>);
+pub(super) struct StalledCopies(BTreeMap<LogId, Watch>);
+
+#[derive(Clone, Copy, Debug)]
+struct Watch {
+    /// How far they have come at best.
+    best: Position,
+    seen_at: Mono,
+    /// For how long this node has seen no progress, ms.
+    stalled_ms: u64,
+}
 
 impl StalledCopies {
     /// Once in each report. Returns whether this node sends a copy of the log that stands still.
@@ -66,16 +75,38 @@ impl StalledCopies {
         config: &BalanceConfig,
         now: Mono,
     ) -> bool {
-        let last = self.0.entry(log).or_insert((position, now));
+        let new = Watch { best: position, seen_at: now, stalled_ms: 0 };
+        let watch = self.0.entry(log).or_insert(new);
+        let limit_ms = config.watch_ms().max(STALL_MS_MIN);
+        // The copy may have advanced while another node was the leader.
+        watch.stalled_ms += now.ms_since(watch.seen_at).min(limit_ms / 2);
+        watch.seen_at = now;
         // A copy that falls back and recovers gets nowhere.
-        if position > last.0 {
-            *last = (position, now);
+        if position > watch.best {
+            *watch = new;
         }
-        now.ms_since(last.1) >= config.watch_ms().max(STALL_MS_MIN)
+        watch.stalled_ms >= limit_ms
     }
 
     /// Forgets the copies that have ended.
     pub fn retain(&mut self, is_running: impl Fn(LogId) -> bool) {
         self.0.retain(|log, _| is_running(*log));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_under_another_leader_is_no_stall() {
+        let (mut copies, config) = (StalledCopies::default(), BalanceConfig::default());
+        let mut at =
+            |ms, end| copies.stands_still(LogId(1), (1, end), &config, Mono(0).after_ms(ms));
+        let (back, step) = (100 * config.watch_ms(), config.interval_ms);
+        assert!(!at(0, Some(100)) && !at(back, None));
+        assert!(!at(back + step, Some(200)));
+        let stalls = Vec::from_iter((2..8).map(|n| at(back + n * step, Some(200))));
+        assert_eq!(stalls, [false, false, false, false, false, true]);
     }
 }
