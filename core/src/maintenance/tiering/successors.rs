@@ -55,9 +55,16 @@ impl Successors {
                     all.add(place, &chunks[..1]);
                 }
                 // A merge that was never committed.
-                Some(_) => all.add(place, overlapped(chunks, None, chunk_bytes_max)),
+                Some(_) => {
+                    all.add(place, overlapped(chunks, None, chunk_bytes_max));
+                    return all;
+                }
                 None => {}
             }
+            // Such a merge also reaches beyond a first part that was replaced or has expired.
+            let reach = overlapped(chunks, None, chunk_bytes_max).iter();
+            let reach = reach.skip(usize::from(first.is_some())).map(|c| Object::Chunk(place, *c));
+            all.checks.extend(reach.filter(|one| schedule.scrub.losses.has(*one)).map(whole));
             return all;
         }
         if let Some((place, name)) = ChunkName::parse_tail(key) {

@@ -74,6 +74,11 @@ impl<'a> Judge<'a> {
         claim > 1 && metadata.kept_cuts().cuts.is_empty() && self.takes_cuts
     }
 
+    /// Whether it is still unknown which partitions the newest recovery point lacks.
+    pub fn awaits_index(self, metadata: &Metadata) -> bool {
+        self.schedule.awaits_index(metadata)
+    }
+
     /// Whether a kept or running cut may name the chunk or tail with this key.
     pub fn is_named(self, metadata: &Metadata, key: &str) -> bool {
         let id = ChunkName::parse(key).or_else(|| ChunkName::parse_tail(key));

@@ -57,6 +57,9 @@ impl Custody {
                 Some(judge) if judge.awaits_first_cut(&replicas.metadata) => {
                     return waiting("the cluster has no recovery point of its own yet".into());
                 }
+                Some(judge) if judge.awaits_index(&replicas.metadata) => {
+                    return waiting("the newest recovery point has not been read yet".into());
+                }
                 Some(_) => Task::Clean(Clean::default()),
             },
             StoreCommand::PlanMove => {

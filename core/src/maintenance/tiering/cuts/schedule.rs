@@ -122,6 +122,11 @@ impl Schedule {
         stale.chain(self.scrub.losses.findings(View { metadata, index }, &remains)).collect()
     }
 
+    /// Whether the index of the newest intact cut has not been read yet.
+    pub fn awaits_index(&self, metadata: &Metadata) -> bool {
+        self.catalog.base(metadata).is_some_and(|cut| self.catalog.get(cut.id).is_none())
+    }
+
     pub(super) fn holds_compaction(&self, place: PartitionId) -> bool {
         self.holds_compaction
             && self.attempt.as_ref().is_some_and(|a| !a.index.contains_key(&place))
