@@ -197,7 +197,10 @@ impl Director {
         for (id, entry) in metadata.mirrors().topics.iter().filter(|(_, e)| e.phase.is_copy()) {
             let topic = metadata.topic_by_id(*id).expect("an entry has a topic");
             let summary = self.reports.of_topic(*id, entry);
-            let synced = summary.synced.filter(|_| summary.partitions == topic.partitions.len());
+            // A time from before this process began is cut off at its start, so it is too late.
+            let is_known = |at: &Mono| *at > Mono::default();
+            let synced = summary.synced.filter(is_known);
+            let synced = synced.filter(|_| summary.partitions == topic.partitions.len());
             if let Some(at) = synced {
                 let known = self.synced.entry(*id).or_insert(at);
                 *known = at.max(*known);
