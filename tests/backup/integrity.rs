@@ -73,6 +73,23 @@ fn another_history_with_the_same_ids_epochs_and_sizes_is_copied_anew() {
 }
 
 #[test]
+fn a_corrupt_segment_does_not_replace_its_intact_backup() {
+    let dir = scratch();
+    let (data, backup) = (dir.path().join("data"), dir.path().join("backup"));
+    let shell = Shell::new(&data);
+    shell.fed("produce t", "one\n");
+    back_up(&shell, &data, &backup, false);
+    let segment = data.join("t-0/00000000000000000000.log");
+    let mut bytes = fs::read(&segment).expect("read");
+    bytes[65] ^= 1;
+    fs::write(segment, bytes).expect("written");
+    let refused = run("backup", &backup, &data, &[]);
+    let said = text(&refused.stderr);
+    assert!(!refused.status.success() && said.contains("only intact copy"), "{said}");
+    assert_eq!(restored(&backup, "copy").0.ok("consume t"), "one\n");
+}
+
+#[test]
 fn a_partition_whose_only_file_was_skipped_is_empty_and_usable() {
     let dir = scratch();
     let [data, backup, new] = ["data", "backup", "new"].map(|name| dir.path().join(name));

@@ -10,6 +10,9 @@
 use super::Known;
 use super::pins::{Pin, Pins};
 use crate::disk::{Disk, File, Mode};
+use crate::host::Course;
+use crate::import::batches;
+use crate::import::kafka::{KafkaLog, KafkaSegment};
 use crate::owned::{INDEXES, OWNER, segment_of};
 use anyhow::{Context, Result, bail, ensure};
 use sordini_log::checkpoint::SavedLog;
@@ -18,6 +21,7 @@ use sordini_mutant::mutant;
 use sordini_wire::batch::BatchView;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
+use std::ops::ControlFlow;
 use std::path::Path;
 
 /// How much is copied at a time.
@@ -219,10 +223,29 @@ pub fn compare(
         if !is_current(disk, &*source, &from, log.dir.log) {
             likeness = Likeness::Unknown;
         } else if found.with_context(|| format!("cannot read {}", from.display()))? != kept {
+            refuse_corrupt(disk, &from, segment.bytes, *bytes)?;
             return Ok(Likeness::Different);
         }
     }
     Ok(likeness)
+}
+
+/// Fails if the `shared` bytes of a broker's segment differ from the backup's because they are
+/// corrupt. A new copy would replace the intact one.
+fn refuse_corrupt(disk: &dyn Disk, path: &Path, shared: u64, bytes: u64) -> Result<()> {
+    let segment = KafkaSegment { path: path.into(), bytes, ..KafkaSegment::default() };
+    let log = KafkaLog { segments: vec![segment], ..KafkaLog::default() };
+    let damage = batches::read(disk, &log, &Course::default(), &mut |batch, origin| {
+        let is_last = origin.position + batch.size() as u64 >= shared;
+        Ok(if is_last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+    })?;
+    match damage.places.first().filter(|_| disk.exists(path)) {
+        Some(what) => bail!(
+            "{what}. The previous backup may have the only intact copy, and was kept: back up to a \
+             new directory"
+        ),
+        None => Ok(()),
+    }
 }
 
 /// The bytes of a file in which `segment` has its last headers, and its last bytes.
