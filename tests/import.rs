@@ -289,6 +289,23 @@ fn old_topic(kafka: &Path) -> [Vec<u8>; 2] {
 }
 
 #[test]
+fn a_gap_in_a_compacted_topic_is_reported_above_the_cleaner_checkpoint() {
+    for (cleaned, is_reported) in [(10, true), (20, false)] {
+        let dir = scratch();
+        let (kafka, data) = (kafka(dir.path()), dir.path().join("data"));
+        let policy = config(2, "old", "cleanup.policy", "compact");
+        tell(&kafka, &[&old_topic(&kafka)[..], &[policy]].concat());
+        segment(&kafka.join("old-0"), 20, &[batch(Codec::None, 20, 1)]);
+        let checkpoint = format!("0\n1\nold 0 {cleaned}\n");
+        fs::write(kafka.join("cleaner-offset-checkpoint"), checkpoint).expect("written");
+        let out = import(&kafka, &data, &[]);
+        let said = text(&out.stdout);
+        assert!(out.status.success(), "{said}{}", text(&out.stderr));
+        assert_eq!(said.contains("old-0: no segment has offsets 10 to 19"), is_reported, "{said}");
+    }
+}
+
+#[test]
 fn dynamic_configs_are_carried_over_and_everything_else_is_listed() {
     let dir = scratch();
     let (kafka, data) = (kafka(dir.path()), dir.path().join("data"));

@@ -139,6 +139,20 @@ fn a_missing_file_with_an_abort_marker_commits_nothing() {
 }
 
 #[test]
+fn a_log_that_ends_below_its_high_watermark_is_damaged() {
+    let dir = scratch();
+    let short = node(dir.path(), 1, &[&batches(0, 0..3)]);
+    fs::write(short.join("replication-offset-checkpoint"), "0\n1\nt 0 5\n").expect("written");
+    let refused = import(&[&short], "a", &[]).err().expect("an error");
+    assert!(refused.contains("ends at 3, but its high watermark is 5"), "{refused}");
+    let (_, shell) = import(&[&short], "a", &["--skip-damaged"]).expect("imported");
+    assert_eq!(shell.ok(RECORDS), "0=0,1=0,2=0,");
+    let whole = node(dir.path(), 2, &[&batches(0, 0..5)]);
+    let (_, shell) = import(&[&short, &whole], "b", &[]).expect("imported");
+    assert_eq!(shell.ok(RECORDS), "0=0,1=0,2=0,3=0,4=0,");
+}
+
+#[test]
 fn damage_below_the_log_start_offset_does_not_count() {
     let dir = scratch();
     let only = node(dir.path(), 1, &[&batches(0, 0..5)]);

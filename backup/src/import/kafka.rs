@@ -358,6 +358,11 @@ impl KafkaLog {
         Ok(log)
     }
 
+    /// Whether compaction may have left gaps anywhere. Kafka leaves none above its checkpoint.
+    pub(super) fn may_have_gaps(&self) -> bool {
+        self.node.is_none() || self.compacted_through == 0
+    }
+
     /// Its log start offset.
     pub fn first(&self) -> u64 {
         self.segments.first().map_or(0, |first| first.base).max(self.start)

@@ -54,7 +54,7 @@ pub struct Job<'a> {
     pub from: &'a KafkaLog,
     /// Without one, it is copied whole and open transactions stay open.
     pub cut: Option<&'a Cut>,
-    /// Whether its topic is compacted, so that gaps are expected.
+    /// Whether its topic is compacted up to an unknown offset, so that gaps are expected.
     pub is_compacted: bool,
     /// Whether consumers may have read on after this state was saved.
     pub is_rewound: bool,
@@ -168,7 +168,7 @@ fn copy_from(
         copy.tiered_commits = from.tiered_commits.clone();
     }
     let (mut gap, mut is_compacted) = (None, job.is_compacted);
-    let damage = read(host, from, course, &mut |batch, origin| {
+    let mut damage = read(host, from, course, &mut |batch, origin| {
         let skipped = copy.saved.end.0.max(start)..batch.base_offset() as u64;
         // A backup has a batch without records where its cluster had a gap.
         let passed =
@@ -203,6 +203,13 @@ fn copy_from(
     })?;
     let copied = copy.saved.end.0.max(start);
     let end = if until.is_some() { copied } else { copied.max(from.end) };
+    if let Some(committed) = from.high_watermark.filter(|at| until.is_none() && *at > end)
+        && damage.tail_bytes.is_none()
+    {
+        let path = from.path.display();
+        damage.places.push(format!("{path}: ends at {end}, but its high watermark is {committed}"));
+        damage.tail_bytes = Some(0);
+    }
     let ends_in_gap = from.has_gap_in(&(copied..end));
     let is_short = copied < end && end > from.compacted_through && !ends_in_gap;
     gap = gap.or(is_short.then_some(copied..end));

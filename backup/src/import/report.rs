@@ -70,7 +70,8 @@ fn review_acls(metadata: &Metadata, notes: &mut Vec<String>) {
 fn partition(job: &Job<'_>, moved: &Moved, topic: &TopicConfig, notes: &mut Vec<String>) {
     let name = format!("{}-{}", job.name, job.index);
     notes.extend(moved.repairs.iter().cloned());
-    let is_unexplained = moved.damage.is_empty() && !topic.cleanup_compact;
+    let is_unexplained =
+        moved.damage.is_empty() && !(topic.cleanup_compact && job.from.may_have_gaps());
     if let Some(gap) = moved.gap.as_ref().filter(|_| is_unexplained) {
         notes.push(format!(
             "{name}: no segment has offsets {} to {}; a file is missing, unless the topic was once \
