@@ -12,6 +12,7 @@ use sordini_core::partition::hard_state::Kept;
 use sordini_core::seam::NodeId;
 use sordini_log::checkpoint::Section;
 use sordini_log::format::section;
+use sordini_log::journal::recovery::MAY_BE_ACKNOWLEDGED;
 use sordini_log::segment::OPENED_BYTES_MAX;
 use sordini_log::storage::offline::{self, Contents};
 use sordini_log::{LogId, Offset, Recovered, RecoveredLog, Replayed};
@@ -31,6 +32,8 @@ pub struct Directory {
     pub replicas: BTreeMap<(TopicId, u32), Replica>,
     /// The metadata log's last epoch and end. The greater of two is the more recent.
     pub reach: (u32, u64),
+    /// What its journal has lost at its end, although it may have been acknowledged.
+    pub lost_end: Option<String>,
     /// Held so that no broker starts meanwhile.
     pub lock: Option<Guard>,
 }
@@ -96,7 +99,9 @@ impl Directory {
             replicas.insert((id, log.partition), replica);
         }
         let reach = (own.hard.log_epoch, metadata.end().0);
-        Ok(Directory { metadata, node, is_clustered, replicas, reach, lock })
+        let lost_end =
+            found.findings.iter().find(|what| what.contains(MAY_BE_ACKNOWLEDGED)).cloned();
+        Ok(Directory { metadata, node, is_clustered, replicas, reach, lost_end, lock })
     }
 }
 

@@ -155,6 +155,10 @@ fn read_nodes(host: &dyn Host, paths: &[PathBuf], takes_removed: bool) -> Result
             "{} is not a node of the same cluster as the preceding directories",
             path.display()
         );
+        let lost_end = dir.lost_end.iter();
+        source
+            .notes
+            .extend(lost_end.map(|what| format!("the journal of {}: {what}", path.display())));
         dirs.push(dir);
     }
     let newest = dirs.iter().max_by_key(|dir| dir.reach).context("no directory")?;

@@ -49,6 +49,8 @@ struct Transaction {
     next: u64,
     /// It began after this time, ms.
     after_ms: i64,
+    /// The timestamp of its first batch, which its producer has set, ms.
+    written_ms: i64,
     /// Its marker, if the partition has it.
     marker: Option<Marker>,
     /// Whether it is known to have ended before the instant.
@@ -87,6 +89,8 @@ struct Scan {
     is_close: bool,
     /// After damage, the producers that have had a marker since. That of any other may be lost.
     since_damage: Option<BTreeSet<i64>>,
+    /// The producers whose transaction at the instant may be doubtful, and after when it began, ms.
+    doubted: BTreeMap<i64, i64>,
 }
 
 /// Reads all partitions once. What the cuts lose is added to the source's notes.
@@ -120,6 +124,12 @@ pub fn plan(
         let damage = decider.read(host.disk(), log)?.into_iter();
         notes.extend(damage.map(|what| format!("{what}; open transactions may be aborted")));
     }
+    let torn = if point.time_ms.is_some() { decider.torn() } else { Vec::new() };
+    if !torn.is_empty() && !skip_damaged {
+        torn.iter().for_each(|note| host.warn(note));
+        let message = "the source is damaged (see above); --skip-damaged copies the rest";
+        return Err(Remedy::SkipDamaged.error(message));
+    }
     let is_undecided = scans.values().flat_map(|scan| scan.late.values()).any(|t| !t.is_decided);
     if is_undecided && !notes.is_empty() && !skip_damaged {
         notes.iter().for_each(|note| host.warn(note));
@@ -128,6 +138,7 @@ pub fn plan(
              committed; --skip-damaged aborts it"
         )));
     }
+    notes.extend(torn);
     let cuts = scans.iter().map(|(place, scan)| (place.clone(), scan.cut())).collect();
     notes.extend(losses(source, &scans, &cuts));
     if point.time_ms.is_some() {
@@ -168,7 +179,12 @@ impl Scan {
     }
 
     fn damaged(&mut self) {
-        self.open.values_mut().for_each(|open| open.is_doubtful = true);
+        for (producer, open) in &mut self.open {
+            open.is_doubtful = true;
+            if !self.late.contains_key(producer) {
+                self.doubted.entry(*producer).or_insert(open.after_ms);
+            }
+        }
         self.since_damage = Some(BTreeSet::new());
     }
 
@@ -203,6 +219,7 @@ impl Scan {
                 first: base,
                 next,
                 after_ms: previous.or(self.front_ms).unwrap_or(i64::MIN),
+                written_ms: time_ms,
                 marker: None,
                 is_decided: false,
                 is_doubtful: false,
@@ -262,6 +279,8 @@ struct Decider<'a> {
     /// Whether damage hides decisions of the log at hand. Without an epoch of its own, a
     /// transaction could then be given the decision on its producer's next one.
     has_missed: bool,
+    /// Compaction may have removed its decisions up to this time, ms.
+    compacted_ms: i64,
 }
 
 impl<'a> Decider<'a> {
@@ -278,7 +297,7 @@ impl<'a> Decider<'a> {
             late.is_decided = is_over && late.marker.is_some();
             wanted.insert(*producer);
         }
-        Decider { scans, time_ms, markers, wanted, has_missed: false }
+        Decider { scans, time_ms, markers, wanted, has_missed: false, compacted_ms: i64::MIN }
     }
 
     /// Takes the decisions in a coordinator's log. Returns what could not be read.
@@ -286,9 +305,14 @@ impl<'a> Decider<'a> {
         if self.wanted.is_empty() {
             return Ok(Vec::new());
         }
-        self.has_missed = false;
+        (self.has_missed, self.compacted_ms) = (false, i64::MIN);
+        let mut end = 0;
         let damage = batches::read(disk, log, &Course::default(), &mut |batch, origin| {
             self.has_missed |= origin.follows_damage;
+            if batch.next_offset() - end > i64::from(batch.records_count()) {
+                self.compacted_ms = self.compacted_ms.max(batch.max_timestamp());
+            }
+            end = batch.next_offset();
             let batch = Batch::parse(Bytes::copy_from_slice(batch.bytes()))?;
             for record in batch.records(OPENED_BYTES_MAX).into_iter().flatten().flatten() {
                 if let Some((_, Some(state))) =
@@ -300,6 +324,27 @@ impl<'a> Decider<'a> {
             Ok(ControlFlow::Continue(()))
         })?;
         Ok(damage.places)
+    }
+
+    /// The transactions that damage aborts in one partition, although they may have ended before
+    /// the instant in another. That damage may lie after the cut, where the copy does not see it.
+    fn torn(&self) -> Vec<String> {
+        let has_ended = |producer: i64, after_ms: i64| {
+            let mut late = self.scans.values().filter_map(|scan| scan.late.get(&producer));
+            self.markers.get(&producer).is_some_and(|(at, _)| *at > after_ms)
+                || late.any(|late| late.is_decided)
+        };
+        let mut notes = Vec::new();
+        for ((topic, index), scan) in &*self.scans {
+            for (producer, _) in scan.doubted.iter().filter(|(id, after)| has_ended(**id, **after))
+            {
+                notes.push(format!(
+                    "{topic}-{index}: damage hides the outcome of a transaction of producer \
+                     {producer}, which may be committed in other partitions"
+                ));
+            }
+        }
+        notes
     }
 
     fn decide(&mut self, state: &saved::Saved) {
@@ -320,9 +365,11 @@ impl<'a> Decider<'a> {
         for (topic, index) in &state.partitions {
             let scan = self.scans.get_mut(&(topic.to_string(), *index as u32));
             let Some(late) = scan.and_then(|scan| scan.late.get_mut(&producer)) else { continue };
+            let may_be_older = self.compacted_ms > late.after_ms
+                && late.written_ms < state.started_ms.saturating_sub(SKEW_MS);
             let is_same = match state.version >= OWN_EPOCHS {
                 true => late.epoch.saturating_add(1) == state.producer.epoch,
-                false if self.has_missed && late.marker.is_none() => false,
+                false if (self.has_missed || may_be_older) && late.marker.is_none() => false,
                 false => late.epoch == state.producer.epoch && is_earlier(late.after_ms),
             };
             if is_same && !late.is_decided && late.marker.is_none_or(|known| known == marker) {

@@ -24,7 +24,7 @@ mod report;
 mod salvage;
 mod survey;
 
-pub use report::{Damage, Finding, JournalError, Where};
+pub use report::{Damage, Finding, JournalError, MAY_BE_ACKNOWLEDGED, Where};
 
 use super::frame::{Frame, FrameError};
 use super::group::{Echo, Footer};

@@ -143,6 +143,9 @@ impl Finding {
     }
 }
 
+/// In the text of a finding for which [`Finding::may_have_been_acknowledged`] holds.
+pub const MAY_BE_ACKNOWLEDGED: &str = "it may have been acknowledged";
+
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -151,7 +154,7 @@ impl fmt::Display for Finding {
                 write!(f, " was incomplete and is truncated: {damage}")?;
                 match damage.rotten {
                     0 => f.write_str("; its sync never completed, so it was not acknowledged"),
-                    _ => f.write_str("; it may have been acknowledged, and there is no other copy"),
+                    _ => write!(f, "; {MAY_BE_ACKNOWLEDGED}, and there is no other copy"),
                 }
             }
             Finding::Faulty { seq, lsn, at, damage, lost, unknown } => {
