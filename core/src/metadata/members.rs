@@ -34,7 +34,7 @@ pub fn added_in(id: ReplicaId) -> u64 {
 }
 
 /// Whether `later` takes the place of `id`, whose state was lost though its directory was not.
-fn supersedes(later: ReplicaId, id: ReplicaId) -> bool {
+pub(crate) fn supersedes(later: ReplicaId, id: ReplicaId) -> bool {
     later.node == id.node
         && DirectoryId::of(later) == DirectoryId::of(id)
         && Incarnation::of(later) > Incarnation::of(id)

@@ -153,6 +153,9 @@ impl Replicas {
             (Some(_), _) => self.remove_replica(peers, waits, log),
             (None, _) => {}
         }
+        if held.is_none() {
+            self.set_aside_only_copy(log, &members, assigned);
+        }
         // A majority may need a voter, but can wait for a learner.
         if self.removed.contains(log) && assigned.is_none_or(|me| members.learners.contains(&me)) {
             return None;

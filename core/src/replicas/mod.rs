@@ -36,7 +36,7 @@ mod read_index;
 pub(crate) mod reader;
 mod recovery;
 pub(crate) mod remote;
-mod removed;
+pub(crate) mod removed;
 mod replication;
 mod reserve;
 mod responses;

@@ -126,7 +126,7 @@ impl Replicas {
             &proposed,
             &found.lost_hard_states,
             &mut saved,
-        )?;
+        );
         if is_new {
             let dir = LogDir { name: METADATA_DIR.into(), log: LogId::METADATA };
             let config = log_config(&metadata_config(local));

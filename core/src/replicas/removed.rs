@@ -7,6 +7,7 @@ use super::Replicas;
 use super::events::Assignment;
 use crate::config::remote;
 use crate::context::Local;
+use crate::metadata::members::supersedes;
 use crate::metadata::{FeatureLevel, PartitionId, Resource};
 use crate::partition::{About, Saved};
 use sordini_btree::BTreeMap;
@@ -14,7 +15,11 @@ use sordini_log::storage::AsideId;
 use sordini_log::{LogId, Offset};
 use sordini_mutant::mutant;
 use sordini_raft::NodeId;
+use sordini_raft::consensus::{Configuration, ReplicaId};
 use std::ops::Range;
+
+/// In place of the store's claim, it marks records that were set aside and that no chunk replaces.
+pub(crate) const ONLY_COPY: u64 = u32::MAX as u64;
 
 /// See the module. [`Unclaimed`](super::unclaimed::Unclaimed) has their state.
 #[derive(Clone, Debug, Default)]
@@ -72,6 +77,23 @@ impl Replicas {
         let is_guarded = self.metadata.feature_level() >= FeatureLevel::CUSTODY;
         if let Some(end) = self.uploaded_end(log).filter(|_| mutant!(O54, is_guarded, false)) {
             self.store.storage.set_aside_now(log, end, self.claim());
+        }
+    }
+
+    /// Keeps the records of a partition's only voter, if it has lost its hard state and `assigned`
+    /// takes its place.
+    pub(super) fn set_aside_only_copy(
+        &mut self,
+        log: LogId,
+        members: &Configuration,
+        assigned: Option<ReplicaId>,
+    ) {
+        let storage = &mut self.store.storage;
+        if let ([voter], Some(learner)) = (&members.voters[..], assigned)
+            && supersedes(learner, *voter)
+            && storage.contains(log)
+        {
+            storage.set_aside_now(log, storage.end(log), ONLY_COPY);
         }
     }
 

@@ -104,8 +104,7 @@ impl Unclaimed {
     }
 }
 
-/// Quarantines the replicas of the logs whose last hard state recovery could not read. Fails
-/// if that would discard a partition's only copy.
+/// Quarantines the replicas of the logs whose last hard state recovery could not read.
 pub(super) fn quarantine(
     storage: &mut Storage,
     node: NodeId,
@@ -113,7 +112,7 @@ pub(super) fn quarantine(
     proposed: &Metadata,
     logs: &[LogId],
     saved: &mut BTreeMap<LogId, Saved>,
-) -> Result<(), String> {
+) {
     let own =
         saved.get(&LogId::METADATA).map(|saved| saved.kept.directory_id()).unwrap_or_default();
     let is_own = |id: ReplicaId| id.node == node && DirectoryId::of(id) == own;
@@ -136,18 +135,15 @@ pub(super) fn quarantine(
                 (kept.hard.voted_for, kept.hard.configuration) = (None, members.clone());
                 "it has no other replica, and continues in a later epoch"
             }
-            Some(_) if storage.start(log) < storage.end(log) => {
-                return Err(format!(
-                    "the state of the only replica of {name} is corrupt on disk. Rescue its \
-                     records with `sordini restore`, and give this node an empty data directory"
-                ));
-            }
             _ => {
                 let version = members.map_or(u64::MAX, |members| members.version);
                 let configuration = Configuration { version, ..Configuration::default() };
                 let hard = HardState { configuration, ..HardState::default() };
                 *kept = Kept { life: Kept::LOST, hard, ..Kept::default() };
-                "it is rebuilt from the other replicas"
+                match sole {
+                    Some(_) => "its records are set aside; see `sordini cluster recover`",
+                    None => "it is rebuilt from the other replicas",
+                }
             }
         };
         storage.marks.mark(Mark::HardStateLost);
@@ -156,7 +152,6 @@ pub(super) fn quarantine(
             "{name}: the state of this node's replica is corrupt on disk: {outcome}"
         )));
     }
-    Ok(())
 }
 
 /// Whether the state before the lost one shows that no leader can have been elected without `me`.

@@ -8,10 +8,11 @@ use crate::maintenance::tiering::{Tiering, Warning};
 use crate::metadata::PartitionId;
 use crate::replicas::Replicas;
 use crate::replicas::remote::Purpose;
+use crate::replicas::removed::ONLY_COPY;
 use crate::seam::Fact;
 use crate::seam::store::StoreResult;
 use sordini_btree::{BTreeMap, BTreeSet};
-use sordini_log::storage::AsideId;
+use sordini_log::storage::{Aside, AsideId};
 use sordini_log::{Mono, Offset};
 use sordini_mutant::mutant;
 use std::cmp::Reverse;
@@ -58,7 +59,8 @@ impl Asides {
     /// Names such a directory, if possible one with a lost chunk.
     pub fn report(&self, replicas: &Replicas) -> Option<String> {
         let failure = |id| self.audits.get(&id).and_then(|audit| audit.failure);
-        let all = replicas.storage().asides().filter(|one| !self.given_up.contains(&one.id));
+        let waits = |one: &&Aside| one.tag != ONLY_COPY && !self.given_up.contains(&one.id);
+        let all = replicas.storage().asides().filter(waits);
         let rank =
             |id| failure(id).map_or(2, |(_, how)| u8::from(matches!(how, Damage::Unreadable)));
         // A crash may have left an earlier one incomplete.
@@ -124,6 +126,17 @@ impl Asides {
             return;
         };
         let audit = self.audits.get_mut(&id).expect("it was queued");
+        if aside.tag == ONLY_COPY && audit.place.is_some() {
+            if self.given_up.insert(id) {
+                cx.turn.facts.push(Fact::Warning(format!(
+                    "the directory {} has the records of a partition's only replica, whose state \
+                     was corrupt. Rescue them with `sordini import`, and delete it while this node \
+                     is stopped",
+                    aside.name()
+                )));
+            }
+            return self.postpone(cx, id);
+        }
         let manifest = audit.place.and_then(|place| replicas.metadata.manifest(place));
         let (Some(place), Some(manifest)) = (audit.place, manifest) else {
             return self.remove(replicas, id);
