@@ -144,9 +144,11 @@ fn a_log_that_ends_below_its_high_watermark_is_damaged() {
     let short = node(dir.path(), 1, &[&batches(0, 0..3)]);
     fs::write(short.join("replication-offset-checkpoint"), "0\n1\nt 0 5\n").expect("written");
     let refused = import(&[&short], "a", &[]).err().expect("an error");
-    assert!(refused.contains("ends at 3, but its high watermark is 5"), "{refused}");
+    assert!(refused.contains("ends at 3, but the high watermark is 5"), "{refused}");
     let (_, shell) = import(&[&short], "a", &["--skip-damaged"]).expect("imported");
     assert_eq!(shell.ok(RECORDS), "0=0,1=0,2=0,");
+    let lagging = node(dir.path(), 3, &[&batches(0, 0..4)]);
+    assert!(import(&[&short, &lagging], "b", &[]).is_err());
     let whole = node(dir.path(), 2, &[&batches(0, 0..5)]);
     let (_, shell) = import(&[&short, &whole], "b", &[]).expect("imported");
     assert_eq!(shell.ok(RECORDS), "0=0,1=0,2=0,3=0,4=0,");

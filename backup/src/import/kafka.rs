@@ -358,7 +358,7 @@ impl KafkaLog {
         Ok(log)
     }
 
-    /// Whether compaction may have left gaps anywhere. Kafka leaves none above its checkpoint.
+    /// Whether compaction explains any gap. One above Kafka's checkpoint is rare.
     pub(super) fn may_have_gaps(&self) -> bool {
         self.node.is_none() || self.compacted_through == 0
     }

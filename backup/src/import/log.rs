@@ -54,7 +54,7 @@ pub struct Job<'a> {
     pub from: &'a KafkaLog,
     /// Without one, it is copied whole and open transactions stay open.
     pub cut: Option<&'a Cut>,
-    /// Whether its topic is compacted up to an unknown offset, so that gaps are expected.
+    /// Whether its topic is compacted, so that gaps are expected.
     pub is_compacted: bool,
     /// Whether consumers may have read on after this state was saved.
     pub is_rewound: bool,
@@ -207,7 +207,7 @@ fn copy_from(
         && damage.tail_bytes.is_none()
     {
         let path = from.path.display();
-        damage.places.push(format!("{path}: ends at {end}, but its high watermark is {committed}"));
+        damage.places.push(format!("{path}: ends at {end}, but the high watermark is {committed}"));
         damage.tail_bytes = Some(0);
     }
     let ends_in_gap = from.has_gap_in(&(copied..end));

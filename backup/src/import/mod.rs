@@ -147,7 +147,6 @@ pub(crate) fn take(host: &dyn Host, mut source: Source, order: &Order<'_>) -> Re
                 ));
                 &nothing
             });
-            let is_compacted = is_compacted && from.may_have_gaps();
             let cut = order.cuts.as_ref().map(|cuts| cuts.get(&place).unwrap_or(&whole));
             let (is_rewound, was_copy) =
                 (is_restore && !is_internal(name), source.copies.contains(name));

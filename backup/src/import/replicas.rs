@@ -28,7 +28,11 @@ pub fn choose(disk: &dyn Disk, mut replicas: Vec<KafkaLog>) -> Result<KafkaLog> 
         ranked.sort_by_key(|(rank, _)| Reverse(*rank));
         replicas = ranked.into_iter().map(|(_, log)| log).collect();
     }
-    let best = replicas.remove(0);
+    let mut best = replicas.remove(0);
+    // A replica whose last files are missing ranks lower, but knows what was committed.
+    let same = replicas.iter().filter(|other| other.epoch == best.epoch);
+    best.high_watermark =
+        same.map(|other| other.high_watermark).fold(best.high_watermark, Ord::max);
     Ok(KafkaLog { others: replicas, ..best })
 }
 

@@ -73,9 +73,12 @@ fn partition(job: &Job<'_>, moved: &Moved, topic: &TopicConfig, notes: &mut Vec<
     let is_unexplained =
         moved.damage.is_empty() && !(topic.cleanup_compact && job.from.may_have_gaps());
     if let Some(gap) = moved.gap.as_ref().filter(|_| is_unexplained) {
+        let otherwise = match topic.cleanup_compact {
+            true => "they were compacted on another node, or just before a shutdown",
+            false => "the topic was once compacted",
+        };
         notes.push(format!(
-            "{name}: no segment has offsets {} to {}; a file is missing, unless the topic was once \
-             compacted",
+            "{name}: no segment has offsets {} to {}; a file is missing, unless {otherwise}",
             gap.start,
             gap.end - 1
         ));

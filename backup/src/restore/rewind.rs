@@ -51,6 +51,8 @@ struct Transaction {
     after_ms: i64,
     /// The timestamp of its first batch, which its producer has set, ms.
     written_ms: i64,
+    /// Whether it follows a marker that was clearly written after the instant.
+    is_later: bool,
     /// Its marker, if the partition has it.
     marker: Option<Marker>,
     /// Whether it is known to have ended before the instant.
@@ -85,6 +87,8 @@ struct Scan {
     commits: BTreeSet<(i64, u64)>,
     /// Committed transactions that have records from `beyond` on.
     split: u64,
+    /// Whether a marker was more than [`SKEW_MS`] after the instant.
+    is_past: bool,
     /// Whether a marker is within [`SKEW_MS`] of the instant.
     is_close: bool,
     /// After damage, the producers that have had a marker since. That of any other may be lost.
@@ -130,6 +134,7 @@ pub fn plan(
         let message = "the source is damaged (see above); --skip-damaged copies the rest";
         return Err(Remedy::SkipDamaged.error(message));
     }
+    let unsure = decider.unsure;
     let is_undecided = scans.values().flat_map(|scan| scan.late.values()).any(|t| !t.is_decided);
     if is_undecided && !notes.is_empty() && !skip_damaged {
         notes.iter().for_each(|note| host.warn(note));
@@ -139,6 +144,12 @@ pub fn plan(
         )));
     }
     notes.extend(torn);
+    notes.extend(unsure.iter().map(|((topic, index), producer)| {
+        format!(
+            "{topic}-{index}: the open transaction of producer {producer} may be committed in other \
+             partitions, but compaction of {TRANSACTION_TOPIC} has removed the proof"
+        )
+    }));
     let cuts = scans.iter().map(|(place, scan)| (place.clone(), scan.cut())).collect();
     notes.extend(losses(source, &scans, &cuts));
     if point.time_ms.is_some() {
@@ -181,7 +192,7 @@ impl Scan {
     fn damaged(&mut self) {
         for (producer, open) in &mut self.open {
             open.is_doubtful = true;
-            if !self.late.contains_key(producer) {
+            if !self.late.contains_key(producer) && !open.is_later {
                 self.doubted.entry(*producer).or_insert(open.after_ms);
             }
         }
@@ -220,6 +231,7 @@ impl Scan {
                 next,
                 after_ms: previous.or(self.front_ms).unwrap_or(i64::MIN),
                 written_ms: time_ms,
+                is_later: self.is_past,
                 marker: None,
                 is_decided: false,
                 is_doubtful: false,
@@ -230,6 +242,7 @@ impl Scan {
 
     fn marker(&mut self, batch: &BatchView<'_>, marker: Marker) {
         let (producer, time_ms) = (batch.producer_id(), batch.max_timestamp());
+        self.is_past |= time_ms > self.time_ms.saturating_add(SKEW_MS);
         self.is_close |= time_ms.abs_diff(self.time_ms) <= SKEW_MS as u64;
         self.since_damage.iter_mut().for_each(|seen| _ = seen.insert(producer));
         let ended = self.open.remove(&producer).filter(|ended| !ended.is_doubtful);
@@ -281,6 +294,10 @@ struct Decider<'a> {
     has_missed: bool,
     /// Compaction may have removed its decisions up to this time, ms.
     compacted_ms: i64,
+    /// The producer epochs whose first record is left, so that compaction has removed no later one.
+    complete: BTreeSet<(i64, i16)>,
+    /// The partitions and producers whose open transaction may precede the one that was committed.
+    unsure: BTreeSet<(Place, i64)>,
 }
 
 impl<'a> Decider<'a> {
@@ -297,7 +314,16 @@ impl<'a> Decider<'a> {
             late.is_decided = is_over && late.marker.is_some();
             wanted.insert(*producer);
         }
-        Decider { scans, time_ms, markers, wanted, has_missed: false, compacted_ms: i64::MIN }
+        Decider {
+            scans,
+            time_ms,
+            markers,
+            wanted,
+            has_missed: false,
+            compacted_ms: i64::MIN,
+            complete: BTreeSet::new(),
+            unsure: BTreeSet::new(),
+        }
     }
 
     /// Takes the decisions in a coordinator's log. Returns what could not be read.
@@ -306,10 +332,12 @@ impl<'a> Decider<'a> {
             return Ok(Vec::new());
         }
         (self.has_missed, self.compacted_ms) = (false, i64::MIN);
-        let mut end = 0;
+        let (mut end, mut precedes_gap) = (0, false);
         let damage = batches::read(disk, log, &Course::default(), &mut |batch, origin| {
             self.has_missed |= origin.follows_damage;
-            if batch.next_offset() - end > i64::from(batch.records_count()) {
+            // The cleaner extends the batch before a gap over it, so the next one bounds its time.
+            let has_gap = batch.next_offset() - end > i64::from(batch.records_count());
+            if std::mem::replace(&mut precedes_gap, has_gap) || has_gap {
                 self.compacted_ms = self.compacted_ms.max(batch.max_timestamp());
             }
             end = batch.next_offset();
@@ -349,6 +377,10 @@ impl<'a> Decider<'a> {
 
     fn decide(&mut self, state: &saved::Saved) {
         let marker = match state.status {
+            Status::Empty if self.wanted.contains(&state.producer.id) => {
+                self.complete.insert((state.producer.id, state.producer.epoch));
+                return;
+            }
             Status::PrepareCommit => Marker::Commit,
             Status::PrepareAbort => Marker::Abort,
             _ => return,
@@ -363,16 +395,21 @@ impl<'a> Decider<'a> {
             return;
         }
         for (topic, index) in &state.partitions {
-            let scan = self.scans.get_mut(&(topic.to_string(), *index as u32));
+            let place = (topic.to_string(), *index as u32);
+            let scan = self.scans.get_mut(&place);
             let Some(late) = scan.and_then(|scan| scan.late.get_mut(&producer)) else { continue };
             let may_be_older = self.compacted_ms > late.after_ms
+                && !self.complete.contains(&(producer, late.epoch))
                 && late.written_ms < state.started_ms.saturating_sub(SKEW_MS);
             let is_same = match state.version >= OWN_EPOCHS {
                 true => late.epoch.saturating_add(1) == state.producer.epoch,
-                false if (self.has_missed || may_be_older) && late.marker.is_none() => false,
+                false if self.has_missed && late.marker.is_none() => false,
                 false => late.epoch == state.producer.epoch && is_earlier(late.after_ms),
             };
-            if is_same && !late.is_decided && late.marker.is_none_or(|known| known == marker) {
+            if is_same && may_be_older && state.version < OWN_EPOCHS && late.marker.is_none() {
+                self.unsure.extend((marker == Marker::Commit).then_some((place, producer)));
+            } else if is_same && !late.is_decided && late.marker.is_none_or(|known| known == marker)
+            {
                 (late.is_decided, late.marker) = (true, Some(marker));
             }
         }
