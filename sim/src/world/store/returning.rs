@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
 use crate::store::objects;
 use crate::world::{Actor, Node, World};
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::base::store_status::{KEEPS_RECORDS, SET_ASIDE};
 use sordini_core::config::remote::is_tiered;
 use sordini_core::metadata::remote::Chunk;
@@ -120,7 +120,14 @@ impl World {
             let mut replicas = keeping.iter().filter_map(|logs| logs.get(log));
             replicas.any(|(_, own)| !overlap(chunk, own).is_empty())
         });
-        for key in kept.keys() {
+        let mut kept = BTreeSet::from_iter(kept.into_keys());
+        // A removed replica also waits for chunks whose records the others still have.
+        for id in self.nodes_with_last_copy() {
+            let detail = self.nodes[id as usize].shard.node().store_status(Mono(0)).detail;
+            let named = detail.split(' ').filter(|word| self.store.losses.is_lost(word));
+            kept.extend(named.map(String::from));
+        }
+        for key in &kept {
             self.tell(Actor::World, || format!("the operator puts {key} back"));
             self.store.put_back(key);
         }
