@@ -88,7 +88,13 @@ fn replicas(world: &World) -> impl Iterator<Item = (Key, u64, &Partition)> {
     // An import gets only the local segments.
     let is_local = world.scenario.tool == Some(Tool::Import);
     world.nodes.iter().map(|node| node.shard.node()).flat_map(move |node| {
-        let start = move |p: &Partition| match p.has_manifest() && !is_local {
+        // A restored broker carries out a pending deletion of the tiered records.
+        let is_dropped = |p: &Partition| {
+            let tiering =
+                TopicConfig::resolve(node.metadata(), &world.scenario.broker, &p.name).tiering;
+            !tiering.is_enabled && tiering.deletes_on_disable
+        };
+        let start = move |p: &Partition| match p.has_manifest() && !is_local && !is_dropped(p) {
             true => p.log_start().0,
             false => p.start().max(node.storage().start(p.log)).0,
         };
