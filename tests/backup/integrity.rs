@@ -80,12 +80,16 @@ fn a_corrupt_segment_does_not_replace_its_intact_backup() {
     shell.fed("produce t", "one\n");
     back_up(&shell, &data, &backup, false);
     let segment = data.join("t-0/00000000000000000000.log");
-    let mut bytes = fs::read(&segment).expect("read");
-    bytes[65] ^= 1;
-    fs::write(segment, bytes).expect("written");
-    let refused = run("backup", &backup, &data, &[]);
-    let said = text(&refused.stderr);
-    assert!(!refused.status.success() && said.contains("only intact copy"), "{said}");
+    let intact = fs::read(&segment).expect("read");
+    // No CRC covers the base offset.
+    for at in [7, 65] {
+        let mut bytes = intact.clone();
+        bytes[at] ^= 1;
+        fs::write(&segment, bytes).expect("written");
+        let refused = run("backup", &backup, &data, &[]);
+        let said = text(&refused.stderr);
+        assert!(!refused.status.success() && said.contains("only intact copy"), "{said}");
+    }
     assert_eq!(restored(&backup, "copy").0.ok("consume t"), "one\n");
 }
 

@@ -202,14 +202,14 @@ pub fn compare(
     if (log.topic_id, log.partition) != (old.topic_id, old.partition) {
         return Ok(Likeness::Different);
     }
-    let lengths: BTreeMap<_, _> = log.segments.iter().map(|s| (s.name(), s.bytes)).collect();
+    let current: BTreeMap<_, _> = log.segments.iter().map(|s| (s.name(), s)).collect();
     let mut likeness = Likeness::Same;
     for segment in old.segments.iter().filter(|segment| segment.bytes > 0) {
-        let Some(bytes) = lengths.get(&segment.name()) else { continue };
+        let Some(own) = current.get(&segment.name()) else { continue };
         let name = format!("{}.log", segment.name());
         let (from, to) = (from.join(&name), to.join(&name));
         let kept = disk.open(&to, Mode::Read).and_then(|file| last_batches(&*file, segment));
-        let Some(kept) = kept.ok().filter(|_| *bytes >= segment.bytes) else {
+        let Some(kept) = kept.ok().filter(|_| own.bytes >= segment.bytes) else {
             return Ok(Likeness::Different);
         };
         let source = match disk.open(&from, Mode::Read) {
@@ -223,22 +223,21 @@ pub fn compare(
         if !is_current(disk, &*source, &from, log.dir.log) {
             likeness = Likeness::Unknown;
         } else if found.with_context(|| format!("cannot read {}", from.display()))? != kept {
-            refuse_corrupt(disk, &from, segment.bytes, *bytes)?;
+            refuse_corrupt(disk, &from, own)?;
             return Ok(Likeness::Different);
         }
     }
     Ok(likeness)
 }
 
-/// Fails if the `shared` bytes of a broker's segment differ from the backup's because they are
-/// corrupt. A new copy would replace the intact one.
-fn refuse_corrupt(disk: &dyn Disk, path: &Path, shared: u64, bytes: u64) -> Result<()> {
-    let segment = KafkaSegment { path: path.into(), bytes, ..KafkaSegment::default() };
+/// Fails if a broker's segment differs from the backup's because it is corrupt. A new copy would
+/// replace the intact one.
+fn refuse_corrupt(disk: &dyn Disk, path: &Path, own: &Segment) -> Result<()> {
+    let (base, next, bytes) = (own.base.0, Some(own.next.0), own.bytes);
+    let segment = KafkaSegment { path: path.into(), base, next, bytes, ..KafkaSegment::default() };
     let log = KafkaLog { segments: vec![segment], ..KafkaLog::default() };
-    let damage = batches::read(disk, &log, &Course::default(), &mut |batch, origin| {
-        let is_last = origin.position + batch.size() as u64 >= shared;
-        Ok(if is_last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
-    })?;
+    let damage =
+        batches::read(disk, &log, &Course::default(), &mut |_, _| Ok(ControlFlow::Continue(())))?;
     match damage.places.first().filter(|_| disk.exists(path)) {
         Some(what) => bail!(
             "{what}. The previous backup may have the only intact copy, and was kept: back up to a \
