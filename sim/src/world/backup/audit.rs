@@ -89,9 +89,10 @@ fn replicas(world: &World) -> impl Iterator<Item = (Key, u64, &Partition)> {
     let is_local = world.scenario.tool == Some(Tool::Import);
     world.nodes.iter().map(|node| node.shard.node()).flat_map(move |node| {
         // A restored broker carries out a pending deletion of the tiered records.
-        let is_dropped = |p: &Partition| {
-            let tiering =
-                TopicConfig::resolve(node.metadata(), &world.scenario.broker, &p.name).tiering;
+        let drafted = node.metadata().drafted_state().ok();
+        let is_dropped = move |p: &Partition| {
+            let latest = drafted.as_ref().unwrap_or(node.metadata());
+            let tiering = TopicConfig::resolve(latest, &world.scenario.broker, &p.name).tiering;
             !tiering.is_enabled && tiering.deletes_on_disable
         };
         let start = move |p: &Partition| match p.has_manifest() && !is_local && !is_dropped(p) {
