@@ -53,7 +53,12 @@ pub fn take(nodes: &mut Nodes<'_>) -> Result<Cut> {
     }
     let resumed = nodes.pause(&coordinators, 0);
     let (quiet, cut) = paused?;
-    ensure!(quiet == resumed?, again("a transaction committed while the end offsets were read"));
+    ensure!(
+        quiet == resumed?,
+        again(
+            "a transaction committed while the end offsets were read; is another backup running?"
+        )
+    );
     let expected = match transaction_partitions(&cut.snapshot.metadata) {
         // The first transaction may have come just now.
         0 => transaction_partitions(&nodes.snapshot()?.metadata),

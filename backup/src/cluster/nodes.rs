@@ -257,7 +257,8 @@ impl<'a> Nodes<'a> {
 
 /// The error for a partition without a leader.
 pub fn leaderless(topic: &str, index: u32) -> anyhow::Error {
-    again("it has no leader").context(format!("cannot back up {topic}-{index}"))
+    again("it has no leader, or was just deleted")
+        .context(format!("cannot back up {topic}-{index}"))
 }
 
 /// The entries of the response to a [`backup::request`].
