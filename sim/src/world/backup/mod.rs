@@ -352,6 +352,12 @@ impl Trial<'_> {
                     let name = "a backup that times out until a full disk is enlarged";
                     self.world(|world| world.ledger.tolerates(name, true));
                 }
+                // Each backup ends the other's pause of commits.
+                Some((error, _)) if error.is::<cluster::Transient>() && self.has_rival() => {
+                    let name = "a backup that times out beside another";
+                    self.world(|world| world.ledger.tolerates(name, true));
+                    self.machine.stop_writers();
+                }
                 Some((error, _)) => return Err(failure(format!("a backup failed: {error:#}"))),
             }
             if has_backup && run + 1 >= runs {
@@ -401,6 +407,13 @@ impl Trial<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// Whether a workload is sending the requests of another backup.
+    fn has_rival(&self) -> bool {
+        self.world(|world| {
+            world.scenario.mentions("kind = \"backups\"") && world.clients.iter().any(|c| c.making)
+        })
     }
 
     /// Restores or imports until the target is complete, and does what the errors advise. `None`
