@@ -308,6 +308,10 @@ impl World {
                 self.wake_client(id, self.now);
             }
         }
+        // As after `heal`, a slow reader that has stopped reads the rest at once.
+        let stopped =
+            self.links.iter_mut().filter(|l| l.client.is_some_and(|id| !ids.contains(&id)));
+        stopped.for_each(|link| link.byte_ns = 0);
     }
 
     /// After the faults, waits until every operation has completed.
