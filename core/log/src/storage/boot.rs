@@ -278,7 +278,7 @@ impl Boot {
         let journal = read.journal_files();
         let files = read.checkpoints;
         let contents = files.clone();
-        let [current, next, _] = files.each_ref().map(Option::is_some);
+        let present @ [current, ..] = files.each_ref().map(Option::is_some);
         let (chosen, wrong) = checkpoint::choose(files)?;
         let older = chosen.as_ref().is_some_and(|(place, _)| *place > 0);
         lent.marks.mark_if(Mark::OlderCheckpoint, older);
@@ -325,7 +325,7 @@ impl Boot {
             let bytes = contents.into_iter().nth(place)??.ok()?;
             Some((&CHECKPOINTS[place], bytes))
         });
-        let named = naming(believed, next);
+        let named = naming(believed, present);
         if mutant!(B21, named.is_empty(), true) {
             return Ok(Some(restored));
         }
@@ -467,13 +467,19 @@ pub(super) fn whole_for(
 /// What the disk has to do before segments are cut to what the checkpoint with this name and
 /// content says: it becomes `current`, durably, so that what was passed over cannot be believed
 /// later, and a `next` is no more.
-fn naming(believed: Option<(&FileName, Bytes)>, has_next: bool) -> Vec<OpKind> {
+fn naming(believed: Option<(&FileName, Bytes)>, present: [bool; 3]) -> Vec<OpKind> {
+    let [has_current, has_next, has_previous] = present;
     let (current, next) = (FileName::Checkpoint, FileName::CheckpointNext);
     let keeps_next = believed.as_ref().is_some_and(|(name, _)| **name == next);
     let mut ops = Vec::new();
     if let Some((name, bytes)) = believed.filter(|(name, _)| **name != current) {
         let data = Data::Slices(SmallVec::from_iter([bytes]));
         ops.push(OpKind::Write { file: name.clone(), at: 0, data, sync: true });
+        // Files are kept for only one earlier checkpoint, and `previous` would be two behind.
+        if keeps_next && has_current && has_previous {
+            ops.push(OpKind::Unlink { file: FileName::CheckpointPrevious });
+            ops.push(OpKind::SyncDir { dir: DirName::Checkpoint });
+        }
         ops.push(OpKind::Rename { from: name.clone(), to: current });
     }
     if has_next && !keeps_next {
