@@ -100,7 +100,8 @@ mod tests {
 
     #[test]
     fn the_time_under_another_leader_is_no_stall() {
-        let (mut copies, config) = (StalledCopies::default(), BalanceConfig::default());
+        let mut copies = StalledCopies::default();
+        let config = BalanceConfig { interval_ms: 10_000, ..BalanceConfig::default() };
         let mut at =
             |ms, end| copies.stands_still(LogId(1), (1, end), &config, Mono(0).after_ms(ms));
         let (back, step) = (100 * config.watch_ms(), config.interval_ms);
