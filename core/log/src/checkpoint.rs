@@ -259,7 +259,11 @@ pub fn choose(files: [Option<Result<Bytes, String>>; 3]) -> Result<Choice, Strin
         true => Ok((None, wrong)),
         false => {
             let wrong = wrong.join("; ");
-            Err(format!("{wrong}; no other checkpoint is readable: restore one from a backup"))
+            // With an old checkpoint alone, the sweep would delete what was compacted since.
+            Err(format!(
+                "{wrong}; no other checkpoint is readable: restore the whole data directory from a \
+                 backup"
+            ))
         }
     }
 }

@@ -393,6 +393,8 @@ pub enum BootStep {
     Mended { log: LogId },
     /// A step of making the checkpoint that is believed `current`, durably, was done.
     Named,
+    /// A log's directory was listed, because there is no checkpoint.
+    ListedLog,
 }
 
 /// Which step of a checkpoint was done.

@@ -376,6 +376,7 @@ variants!(BootStep {
     7 ReadBlock { file, block },
     8 Named,
     9 Mended { log },
+    10 ListedLog,
 });
 
 variants!(CheckpointStep {

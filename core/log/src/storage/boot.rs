@@ -14,8 +14,8 @@
 //! crash and start again at any point. The newest checkpoint with valid content counts, in the
 //! order `current`, `next` (complete, but its rename was lost), `previous`. If the disk gives
 //! nothing of a journal file, or not all of its last group, recovery ends ([`journal_withheld`],
-//! [`tail_withheld`]). Log directories are not looked into: 1,000 logs cost no more than their
-//! lines in the checkpoint, and leftovers in them are cleaned while serving ([`super::sweep`]).
+//! [`tail_withheld`]). With a checkpoint, log directories are not listed: 1,000 logs cost only
+//! their lines in it, and leftovers in them are cleaned while serving ([`super::sweep`]).
 //!
 //! A checkpoint that looked damaged, or could not be read, may look well to the next process: a
 //! read may bring the wrong bytes once. By then what it says of segments is not true any more, for
@@ -34,13 +34,13 @@
 //! a directory before then. So where one has, the journal was lost, and taking the directory for a
 //! new one would lose the logs with it ([`orphan`]).
 
-use super::Note;
 use super::checkpointing::Checkpointing;
 use super::replay::{Rebuilt, rebuild};
-use crate::checkpoint;
+use super::{Note, Replayed};
+use crate::checkpoint::{self, Checkpoint};
 use crate::disk::{
     BLOCK_BYTES, BootStep, Data, DirEntry, DirName, DiskError, DiskErrorKind, DiskOk, DiskOp,
-    DiskResult, Done, FileName, OpKind,
+    DiskResult, Done, FileName, LogFile, OpKind,
 };
 use crate::id::{GroupSeq, LogDir};
 use crate::io_errors::{Purpose, Verdict, verdict};
@@ -201,8 +201,11 @@ impl Boot {
                 self.replay(reading, lent)
             }
             Stage::Naming { .. } => match result {
-                Ok(_) => Ok(self.name_next(lent.out)),
-                Err(e) => Err(unsettled(&e)),
+                Ok(DiskOk::Entries(entries)) if entries.iter().any(is_rewritten) => {
+                    Err(CHECKPOINT_LOST.into())
+                }
+                Err(e) if step != BootStep::ListedLog => Err(unsettled(&e)),
+                _ => Ok(self.name_next(lent.out)),
             },
         }
     }
@@ -278,7 +281,7 @@ impl Boot {
         let journal = read.journal_files();
         let files = read.checkpoints;
         let contents = files.clone();
-        let present @ [current, ..] = files.each_ref().map(Option::is_some);
+        let [current, next, previous] = files.each_ref().map(Option::is_some);
         let (chosen, wrong) = checkpoint::choose(files)?;
         let older = chosen.as_ref().is_some_and(|(place, _)| *place > 0);
         lent.marks.mark_if(Mark::OlderCheckpoint, older);
@@ -321,11 +324,21 @@ impl Boot {
         lent.journal.remember(lent.now.mono, rebuilt.wall);
         let checkpointing = Checkpointing::behind(number, current || place.is_some());
         let restored = Box::new(Restored { rebuilt, checkpointing, names: read.names });
+        // Files are kept for only one earlier checkpoint. `previous` is older than that if `next`
+        // replaces a corrupt `current`, or if a power loss kept only the second of two renames.
+        let is_outdated = |file: &Bytes| {
+            Checkpoint::decode(file.clone()).is_ok_and(|previous| previous.number + 1 < number)
+        };
+        let drops_previous = previous && current && place == Some(1)
+            || matches!(&contents[2], Some(Ok(file)) if is_outdated(file));
         let believed = place.and_then(|place| {
             let bytes = contents.into_iter().nth(place)??.ok()?;
             Some((&CHECKPOINTS[place], bytes))
         });
-        let named = naming(believed, present);
+        let named = match believed {
+            None => [list_stored(&restored), naming(None, next, false)].concat(),
+            believed => naming(believed, next, drops_previous),
+        };
         if mutant!(B21, named.is_empty(), true) {
             return Ok(Some(restored));
         }
@@ -339,7 +352,9 @@ impl Boot {
         let Stage::Naming { todo, restored } = &mut self.stage else { return None };
         match todo.pop_front() {
             Some(kind) => {
-                out.push(DiskOp { kind, done: Done::Boot(BootStep::Named) });
+                let is_listing = matches!(kind, OpKind::List { .. });
+                let step = if is_listing { BootStep::ListedLog } else { BootStep::Named };
+                out.push(DiskOp { kind, done: Done::Boot(step) });
                 None
             }
             None => restored.take(),
@@ -467,17 +482,24 @@ pub(super) fn whole_for(
 /// What the disk has to do before segments are cut to what the checkpoint with this name and
 /// content says: it becomes `current`, durably, so that what was passed over cannot be believed
 /// later, and a `next` is no more.
-fn naming(believed: Option<(&FileName, Bytes)>, present: [bool; 3]) -> Vec<OpKind> {
-    let [has_current, has_next, has_previous] = present;
+fn naming(
+    believed: Option<(&FileName, Bytes)>,
+    has_next: bool,
+    drops_previous: bool,
+) -> Vec<OpKind> {
     let (current, next) = (FileName::Checkpoint, FileName::CheckpointNext);
     let keeps_next = believed.as_ref().is_some_and(|(name, _)| **name == next);
     let mut ops = Vec::new();
-    if let Some((name, bytes)) = believed.filter(|(name, _)| **name != current) {
+    let renamed = believed.filter(|(name, _)| **name != current);
+    if let Some((name, bytes)) = renamed.clone() {
         let data = Data::Slices(SmallVec::from_iter([bytes]));
         ops.push(OpKind::Write { file: name.clone(), at: 0, data, sync: true });
-        // Files are kept for only one earlier checkpoint, and `previous` would be two behind.
-        if keeps_next && has_current && has_previous {
-            ops.push(OpKind::Unlink { file: FileName::CheckpointPrevious });
+    }
+    if drops_previous {
+        ops.push(OpKind::Unlink { file: FileName::CheckpointPrevious });
+    }
+    if let Some((name, _)) = renamed {
+        if drops_previous {
             ops.push(OpKind::SyncDir { dir: DirName::Checkpoint });
         }
         ops.push(OpKind::Rename { from: name.clone(), to: current });
@@ -490,6 +512,25 @@ fn naming(believed: Option<(&FileName, Bytes)>, present: [bool; 3]) -> Vec<OpKin
     }
     ops
 }
+
+/// Lists the directories of the logs with records that the journal only refers to.
+fn list_stored(restored: &Restored) -> Vec<OpKind> {
+    let Rebuilt { recovered, logs, .. } = &restored.rebuilt;
+    let stored = recovered.replay.iter().filter(|it| matches!(it.what, Replayed::Stored { .. }));
+    let ids: BTreeSet<_> = stored.map(|it| it.log).collect();
+    let logs = ids.iter().filter_map(|id| logs.get(id));
+    logs.map(|log| OpKind::List { dir: DirName::Log(log.dir.clone()) }).collect()
+}
+
+/// Only checkpointed segments are rewritten, and only a checkpoint names the result. Without one,
+/// the sweep would delete it.
+fn is_rewritten(entry: &DirEntry) -> bool {
+    matches!(LogFile::parse(&entry.name), Some(LogFile::Segment(name)) if name.round() > 0)
+}
+
+const CHECKPOINT_LOST: &str = "checkpoint/ has no checkpoint, and recovery from the journal alone \
+    would delete compacted segments: put the missing files back, or restore the data directory \
+    from a backup";
 
 /// Why recovery must not go on with the journal files that could be read, if it must not: of
 /// another one the disk gave not a single block. Bad blocks cost what is in them; a disk that gives

@@ -95,6 +95,24 @@ fn the_previous_or_next_checkpoint_serves_when_the_current_cannot() {
 }
 
 #[test]
+fn a_previous_checkpoint_is_kept_only_if_it_is_one_behind() {
+    let mut rig = Rig::booted(Mem::default());
+    let log = rig.create("orders-0", 1);
+    let mut taken = Vec::new();
+    for _ in 0..3 {
+        rig.append(log, 1, 50);
+        rig.run();
+        rig.checkpoint();
+        rig.run();
+        taken.push(rig.disk.file("checkpoint/current").expect("there").clone());
+    }
+    assert_eq!(Rig::booted(rig.disk.clone()).disk.list("checkpoint"), ["current", "previous"]);
+    // A power loss kept only the last rename.
+    rig.disk.put("checkpoint/previous", &taken[0]);
+    assert_eq!(Rig::booted(rig.disk).disk.list("checkpoint"), ["current"]);
+}
+
+#[test]
 fn leftovers_of_a_former_life_are_swept() {
     let mut rig = Rig::booted(Mem::default());
     let log = rig.create("orders-0", 1);

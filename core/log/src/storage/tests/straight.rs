@@ -41,6 +41,21 @@ fn bytes_to(rig: &Rig, wanted: fn(&FileName) -> bool) -> u64 {
 }
 
 #[test]
+fn a_start_without_a_checkpoint_deletes_no_compacted_segment() {
+    let (mut rig, log) = ready();
+    rig.append(log, 1, LARGE);
+    rig.run();
+    assert_eq!(booted(rig.disk.clone()).storage.synced(log), Offset(2));
+    let compacted = "orders-0/00000000000000000000.1.log";
+    rig.disk.put(compacted, b"the only copy");
+    let mut again = Rig::with(rig.disk, config_straight());
+    again.boot();
+    again.run();
+    assert!(again.fatal().expect("refused").contains("would delete compacted segments"));
+    assert!(again.disk.file(compacted).is_some());
+}
+
+#[test]
 fn a_large_batch_is_written_once_and_the_journal_is_told() {
     let (mut rig, log) = ready();
     assert_eq!(rig.append(log, 1, LARGE), None, "no group has it yet");
