@@ -94,6 +94,24 @@ fn a_corrupt_segment_does_not_replace_its_intact_backup() {
 }
 
 #[test]
+fn a_lowered_base_offset_does_not_replace_its_intact_backup() {
+    let dir = scratch();
+    let (data, backup) = (dir.path().join("data"), dir.path().join("backup"));
+    let shell = Shell::new(&data);
+    shell.ok("topic create t --config internal.segment.bytes=1000");
+    for value in ["x".repeat(900), "y".repeat(100), "z".into()] {
+        shell.fed("produce t", &format!("{value}\n"));
+    }
+    back_up(&shell, &data, &backup, false);
+    let segment = data.join("t-0/00000000000000000001.log");
+    let mut bytes = fs::read(&segment).expect("read");
+    bytes[7] = 0;
+    fs::write(&segment, bytes).expect("written");
+    let said = text(&run("backup", &backup, &data, &[]).stderr);
+    assert!(said.contains("below offset 1") && said.contains("only intact copy"), "{said}");
+}
+
+#[test]
 fn a_partition_whose_only_file_was_skipped_is_empty_and_usable() {
     let dir = scratch();
     let [data, backup, new] = ["data", "backup", "new"].map(|name| dir.path().join(name));

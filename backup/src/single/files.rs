@@ -236,9 +236,14 @@ fn refuse_corrupt(disk: &dyn Disk, path: &Path, own: &Segment) -> Result<()> {
     let (base, next, bytes) = (own.base.0, Some(own.next.0), own.bytes);
     let segment = KafkaSegment { path: path.into(), base, next, bytes, ..KafkaSegment::default() };
     let log = KafkaLog { segments: vec![segment], ..KafkaLog::default() };
-    let damage =
-        batches::read(disk, &log, &Course::default(), &mut |_, _| Ok(ControlFlow::Continue(())))?;
-    match damage.places.first().filter(|_| disk.exists(path)) {
+    let mut early = None;
+    let damage = batches::read(disk, &log, &Course::default(), &mut |batch, _| {
+        if (batch.base_offset() as u64) < base {
+            early = Some(format!("{}: a batch begins below offset {base}", path.display()));
+        }
+        Ok(ControlFlow::Continue(()))
+    })?;
+    match damage.places.first().or(early.as_ref()).filter(|_| disk.exists(path)) {
         Some(what) => bail!(
             "{what}. The previous backup may have the only intact copy, and was kept: back up to a \
              new directory"
