@@ -138,8 +138,7 @@ pub fn copy(
     course: &Course,
 ) -> Result<Moved> {
     let moved = copy_from(host, job, job.from, data, earlier, course)?;
-    let expects_gaps = job.is_compacted && job.from.may_have_gaps();
-    if moved.damage.is_empty() && (moved.gap.is_none() || expects_gaps) {
+    if moved.damage.is_empty() && (moved.gap.is_none() || job.is_compacted) {
         return Ok(moved);
     }
     let Some(repaired) = replicas::repair(host.disk(), job.from, course)? else { return Ok(moved) };
