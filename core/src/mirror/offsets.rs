@@ -23,7 +23,7 @@ use crate::seam::NodeId;
 use findings::Findings;
 use round::{Outcome, Round};
 use sordini_btree::{BTreeMap, BTreeSet};
-use sordini_log::{LogId, Mono, Offset};
+use sordini_log::{Epoch, LogId, Mono, Offset};
 use sordini_wire::primitive::Str;
 
 /// The most groups that wait at a time.
@@ -72,6 +72,8 @@ pub(crate) struct Demand<'a> {
     pub asker: Asker,
     /// When it arrived, if that was in an earlier turn.
     pub held_since: Option<Mono>,
+    /// The leader epoch of the group's coordinator.
+    pub epoch: Epoch,
 }
 
 /// A group that has asked for its offsets.
@@ -85,6 +87,9 @@ struct Want {
     since: Mono,
     /// When its last complete copy began.
     copied: Option<Mono>,
+    /// Its coordinator's leader epoch when it last asked, and when that was seen to change.
+    epoch: Option<Epoch>,
+    reloaded: Mono,
     asked: Mono,
     /// The arrival of a request that was told to retry.
     refused: Option<Mono>,
@@ -161,7 +166,7 @@ impl OffsetCopier {
     /// Whether the current request must wait for a copy of this group's offsets that began after
     /// it arrived, and for their records. It does not wait for a source that is unreachable.
     pub fn awaits(&mut self, port: &mut Port, mirror: &str, demand: Demand<'_>) -> bool {
-        let Demand { group, topics, asker, held_since } = demand;
+        let Demand { group, topics, asker, held_since, epoch } = demand;
         let (now, timing) = (port.now(), port.timing);
         if self.wants.len() >= WANTS_MAX && !self.wants.contains_key(group) {
             return true;
@@ -169,10 +174,16 @@ impl OffsetCopier {
         let want = self.wants.entry(group.into()).or_default();
         let retried = want.refused.filter(|_| now.ms_since(want.asked) <= timing.client_retry_ms);
         let since = retried.or(held_since).unwrap_or(now);
-        (want.since, want.asked, want.refused) = (want.since.max(since), now, None);
+        (want.asked, want.refused) = (now, None);
+        // Between two epochs of its coordinator, a copy may have been refused or truncated.
+        if want.epoch.replace(epoch).is_some_and(|last| last != epoch) {
+            want.reloaded = now;
+        }
+        let fresh = since.max(want.reloaded);
+        want.since = want.since.max(fresh);
         want.topics.extend(topics.iter().copied());
         want.is_share = asker == Asker::ShareJoin;
-        if want.copied >= Some(since) {
+        if want.copied >= Some(fresh) {
             return false;
         }
         let is_down =
@@ -187,7 +198,7 @@ impl OffsetCopier {
         }
         let is_last = asker != Asker::Fetch { is_last: false };
         want.refused = retried.or(is_last.then_some(since));
-        if want.is_share && self.periodic.began < since {
+        if want.is_share && self.periodic.began < fresh {
             (self.next.1, self.periodic.is_hurried) = (Offset(0), true);
         }
         port.after_ms(0);

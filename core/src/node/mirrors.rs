@@ -208,7 +208,8 @@ impl Node {
         asker: Asker,
     ) -> bool {
         let Ok(log) = self.coordinators.offsets_log(&self.replicas, group) else { return false };
-        let index = self.replicas.partition(log).index;
+        let partition = self.replicas.partition(log);
+        let (index, epoch) = (partition.index, partition.epoch());
         let Some((_, groups)) = self.coordinators.groups().from(index) else { return false };
         let metadata = &self.replicas.metadata;
         let mirror_of = |id: &TopicId| {
@@ -223,7 +224,8 @@ impl Node {
         };
         let (names, topics): (BTreeSet<String>, Vec<TopicId>) =
             topics.iter().filter_map(mirror_of).unzip();
-        let demand = Demand { group, topics: &topics, asker, held_since: ctx.request.held_since };
+        let held_since = ctx.request.held_since;
+        let demand = Demand { group, topics: &topics, asker, held_since, epoch };
         self.with_port(ctx, |Node { mirrors, source_port, replicas, .. }, _| {
             // Each mirror must learn of the request.
             let mut awaits = false;

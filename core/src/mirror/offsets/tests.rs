@@ -28,9 +28,28 @@ fn a_group_gets_fresh_offsets_or_waits_or_is_named() {
         let mut copier = OffsetCopier { failing_since: at(failing_since), ..Default::default() };
         copier.wants.insert("g".into(), Want { copied: at(copied), ..Want::default() });
         let (port, asker) = (&mut port_at(now), Asker::Fetch { is_last: false });
-        let demand = Demand { group: "g", topics: &[], asker, held_since: at(Some(1000)) };
+        let (held_since, epoch) = (at(Some(1000)), Epoch(1));
+        let demand = Demand { group: "g", topics: &[], asker, held_since, epoch };
         let waits = copier.awaits(port, NAME, demand);
         assert_eq!((waits, copier.report(port.now()).not_copied.len()), expected, "{row:?}");
+    }
+}
+
+#[test]
+fn a_copy_from_an_earlier_epoch_of_the_coordinator_does_not_count() {
+    let (mut copier, at) = (OffsetCopier::default(), |ms| port_at(ms).now());
+    // The request arrived at 1000. Each row has the beginning of the last copy.
+    for row @ (now, epoch, copied, waits) in [
+        (1000, 1, None, true),
+        (2000, 2, Some(1000), true),
+        (3000, 2, Some(1999), true),
+        (4000, 2, Some(2000), false),
+    ] {
+        copier.wants.entry("g".into()).or_default().copied = copied.map(at);
+        let (asker, held_since) = (Asker::Fetch { is_last: false }, Some(at(1000)));
+        let demand = Demand { group: "g", topics: &[], asker, held_since, epoch: Epoch(epoch) };
+        assert_eq!(copier.awaits(&mut port_at(now), NAME, demand), waits, "{row:?}");
+        assert_eq!(copier.waiting(false).len(), usize::from(waits), "{row:?}");
     }
 }
 
