@@ -169,8 +169,13 @@ impl World {
             .any(|node| node.shard.node().metadata().feature_level() >= FeatureLevel::TIERING)
     }
 
-    /// What is wrong with the cuts of a cluster that has been at rest since this time.
-    pub(super) fn unsettled_cuts(&self, since: Nanos) -> Option<String> {
+    /// What is wrong with the cuts of a cluster that has been at rest since this time. The bucket
+    /// had the keys `earlier` then.
+    pub(super) fn unsettled_cuts(
+        &self,
+        since: Nanos,
+        earlier: &BTreeSet<String>,
+    ) -> Option<String> {
         if self.scenario.broker.remote.cuts_kept > 0
             && self.may_tier()
             && !self.has_cut_since(since)
@@ -178,8 +183,11 @@ impl World {
             return (!self.may_lack_cuts())
                 .then(|| self.needlessly_stale().unwrap_or("no recovery point is taken".into()));
         }
+        // While the newest cut lacks a partition, each attempt replaces the last one's uploads.
+        let is_retrying = self.newest_cut().is_some_and(|cut| !cut.is_complete());
         let stays = |key: &str| {
             key == Heartbeat::KEY
+                || is_retrying && !earlier.contains(key)
                 || self.store.is_foreign(key)
                 || self.store.is_left_over(key)
                 || self.store.cuts.named.contains(key)

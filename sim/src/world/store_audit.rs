@@ -98,11 +98,12 @@ impl World {
         }
         self.ledger
             .tolerates("no recovery point without a controller or level 4", self.may_lack_cuts());
+        let earlier = self.store.bucket.objects.keys().cloned().collect();
         while let Some(what) = self
             .leaked_chunk()
             .or_else(|| self.local_history())
             .or_else(|| self.pending_upkeep())
-            .or_else(|| self.unsettled_cuts(since))
+            .or_else(|| self.unsettled_cuts(since, &earlier))
         {
             // Each pass of a slow cleaner causes a new recovery point.
             if std::mem::replace(&mut cleaned, self.cleaned()) < cleaned {
