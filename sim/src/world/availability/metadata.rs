@@ -5,46 +5,45 @@ use crate::check::{AVAILABLE, METADATA_TRUE};
 use crate::failure::Failure;
 use crate::heap::MS;
 use crate::world::World;
+use sordini_btree::BTreeMap;
 use sordini_core::metadata::Partition;
 use sordini_core::report::Readiness;
 use sordini_core::seam::NodeId;
+use sordini_log::{LogId, Offset};
 use sordini_wire::message::metadata::{
     MetadataRequest, MetadataResponse, MetadataResponsePartition,
 };
 
-/// How often a comparison starts over because a mirror has not caught up.
-const COPY_REPEATS_MAX: u32 = 10;
+/// The high watermarks of the mirrored partitions.
+type Copies = BTreeMap<LogId, Offset>;
 
 impl World {
-    /// The sum of the end offsets of all mirrored replicas.
-    fn copied_offsets(&self) -> u64 {
+    fn copies(&self) -> Copies {
         let nodes = self.nodes.iter().filter(|node| node.up).map(|node| node.shard.node());
-        let copies = nodes.flat_map(|node| {
-            let mirrors = node.metadata().mirrors();
-            node.partitions().values().filter(move |one| mirrors.phase(one.place().0).is_some())
-        });
-        copies.map(|one| one.end().0).sum()
+        let mut copies = Copies::new();
+        for node in nodes {
+            for (log, one) in node.partitions().iter() {
+                if node.metadata().mirrors().phase(one.place().0).is_some() {
+                    let known = copies.entry(*log).or_default();
+                    *known = one.high_watermark().max(*known);
+                }
+            }
+        }
+        copies
     }
 }
 
 impl Probe<'_> {
-    /// Clients write nothing any more, so every answer must come true within the lag time.
+    /// Clients write nothing any more, so every answer must come true within the lag time. A
+    /// mirror goes on copying, so its ISRs need only what was committed when the comparison began.
     pub fn compare_metadata(&mut self) -> Result<(), Failure> {
         let lag = (self.world.scenario.broker.replica_lag_ms * MS).max(1);
         for node in self.majority.0.clone() {
             let what = format!("Metadata of node {node}");
-            let mut repeats = 0..COPY_REPEATS_MAX;
-            let compared = loop {
-                let copied = self.world.copied_offsets();
-                let compared = self.operation(&what, &[], lag, |probe| probe.compare_at(node));
-                let was_written = compared.as_ref().is_err_and(|one| one.check == AVAILABLE)
-                    && self.world.copied_offsets() > copied
-                    && repeats.next().is_some();
-                if !self.world.ledger.tolerates("changing ISRs while a mirror copies", was_written)
-                {
-                    break compared;
-                }
-            };
+            let copies = self.world.copies();
+            let compared = self.operation(&what, &[], lag, |probe| probe.compare_at(node, &copies));
+            let was_written = self.world.copies() != copies;
+            self.world.ledger.tolerates("changing ISRs while a mirror copies", was_written);
             let compared = compared.map_err(|failure| match failure.check {
                 AVAILABLE => Failure { check: METADATA_TRUE, ..failure },
                 _ => failure,
@@ -54,7 +53,7 @@ impl Probe<'_> {
         Ok(())
     }
 
-    fn compare_at(&mut self, node: u32) -> Attempt<()> {
+    fn compare_at(&mut self, node: u32, copies: &Copies) -> Attempt<()> {
         // A decommission may end during the check.
         let is_member = |world: &World, id: &u32| {
             world.ledger.fleet.members.contains(id) && !world.cannot_join(self.majority, *id)
@@ -79,9 +78,12 @@ impl Probe<'_> {
             let shown = response.topics.iter().find(|t| t.name.as_deref() == Some(&*topic.name));
             for (index, partition) in topic.partitions.iter().enumerate() {
                 let shown = shown.and_then(|topic| topic.partitions.get(index));
+                let is_copy = informed.metadata().mirrors().phase(topic.id).is_some();
+                let copied =
+                    is_copy.then(|| copies.get(&partition.log).copied().unwrap_or_default());
                 let untrue = shown.map_or(Some("is missing".into()), |shown| {
                     let (leader, isr) = (shown.leader_id, &shown.isr_nodes);
-                    let why = self.untruth(partition, shown)?;
+                    let why = self.untruth(partition, shown, copied)?;
                     Some(format!("has leader {leader} and ISR {isr:?}, but {why}"))
                 });
                 if let Some(why) = untrue {
@@ -92,7 +94,12 @@ impl Probe<'_> {
         Ok(())
     }
 
-    fn untruth(&self, partition: &Partition, shown: &MetadataResponsePartition) -> Option<String> {
+    fn untruth(
+        &self,
+        partition: &Partition,
+        shown: &MetadataResponsePartition,
+        copied: Option<Offset>,
+    ) -> Option<String> {
         let (world, log) = (&*self.world, partition.log);
         let replica_at = |id: i32| {
             let node = world.nodes.get(usize::try_from(id).ok()?).filter(|node| node.up)?;
@@ -126,14 +133,20 @@ impl Probe<'_> {
         if leader.leads().map(|epoch| epoch.wire()) != Some(shown.leader_epoch) {
             return Some(format!("that replica does not serve epoch {}", shown.leader_epoch));
         }
+        let committed = leader.high_watermark();
+        let committed = copied.map_or(committed, |earlier| committed.min(earlier));
         let is_behind = |id: &&i32| {
             replica_at(**id).is_none_or(|replica| {
                 let synced = world.nodes[**id as usize].shard.node().storage().synced(log);
-                **id != shown.leader_id && synced.max(replica.start()) < leader.high_watermark()
+                **id != shown.leader_id && synced.max(replica.start()) < committed
             })
         };
         if let Some(id) = shown.isr_nodes.iter().find(is_behind) {
             return Some(format!("node {id} is down or is missing committed records"));
+        }
+        // A healthy follower may be slower than the mirror's source.
+        if committed < leader.high_watermark() {
+            return None;
         }
         // A leader outside the majority may be unable to reach some of it.
         let voters = partition.members.voters.iter();
