@@ -99,6 +99,7 @@ pub(super) async fn operate(client: Client<'_>) -> Result<(), Failure> {
         .wait("the producers to finish", |client, _| client.pair().history.producers == 0)
         .await?;
     operator.audit().await?;
+    operator.client.with(|pair| pair.audited_at = Some(pair.now));
     operator.check_results().await
 }
 

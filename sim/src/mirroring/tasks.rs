@@ -101,13 +101,15 @@ impl<'a> Tasks<'a> {
             std::iter::once(&*world.scenario).chain(world.scenario.second.as_deref());
         let patience =
             if clusters.any(|one| one.pace.window == 1) { 3 * PATIENCE } else { PATIENCE };
-        let (end, mut checked_at) = (world.now + patience, 0);
+        let (began, mut checked_at) = (world.now, 0);
         while self.is_running() {
             if world.now >= checked_at + SECOND {
                 world.add_requested_space()?;
                 checked_at = world.now;
             }
-            if world.now > end {
+            // The commands after the audit read all records again.
+            let audited_at = world.pair.as_ref().and_then(|pair| pair.audited_at);
+            if world.now > began.max(audited_at.unwrap_or(0)) + patience {
                 let what = world.with_pair(|pair| format!("the operator awaits {}", pair.awaited));
                 return Err(Failure::new("mirror_live", what));
             }
