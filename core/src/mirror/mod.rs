@@ -38,6 +38,7 @@ use crate::metadata::Metadata;
 use crate::metadata::draft::Admin;
 use crate::replicas::Replicas;
 use crate::seam::{DiskResult, NodeId};
+use crate::waits::Need;
 use bytes::Bytes;
 use director::Director;
 use fetcher::Fetcher;
@@ -246,6 +247,20 @@ impl Mirrors {
         self.follow_metadata(metadata);
         let known = self.all.get_mut(mirror).filter(|one| !one.source.mirror.without.offsets);
         known.is_some_and(|one| one.offsets.awaits(port, mirror, demand))
+    }
+
+    /// See [`OffsetCopier::on_appended`].
+    pub fn on_appended(
+        &mut self,
+        now: Mono,
+        mirror: &str,
+        group: &str,
+        coordinator: i32,
+        need: Option<Need>,
+    ) {
+        if let Some(known) = self.all.get_mut(mirror) {
+            known.offsets.on_appended(now, group, coordinator, need);
+        }
     }
 
     /// A coordinator has stored a group's offsets, or says why it could not.

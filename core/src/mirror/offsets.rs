@@ -20,6 +20,7 @@ use crate::base::mirror::messages::{CopiedEnd, MirrorReport};
 use crate::group::copied::Copied;
 use crate::metadata::{Metadata, TopicId};
 use crate::seam::NodeId;
+use crate::waits::Need;
 use findings::Findings;
 use round::{Outcome, Round};
 use sordini_btree::{BTreeMap, BTreeSet};
@@ -40,6 +41,8 @@ pub(crate) struct Holdings<'a> {
     pub leader_of: &'a dyn Fn(LogId) -> Option<NodeId>,
     /// The partitions of `__consumer_offsets` whose coordinators are loaded.
     pub coordinators: &'a dyn Fn() -> Vec<i32>,
+    /// Whether a coordinator's records are committed. None if its leadership has ended.
+    pub is_committed: &'a dyn Fn(Need) -> Option<bool>,
     /// The groups that have copied offsets in a topic.
     pub groups_of: &'a dyn Fn(&str) -> Vec<Str>,
     /// The partitions in which a group has them.
@@ -87,9 +90,10 @@ struct Want {
     since: Mono,
     /// When its last complete copy began.
     copied: Option<Mono>,
-    /// Its coordinator's leader epoch when it last asked, and when that was seen to change.
+    /// Its coordinator's leader epoch when it last asked.
     epoch: Option<Epoch>,
-    reloaded: Mono,
+    /// A copy that began before this time may not be stored.
+    doubted: Mono,
     asked: Mono,
     /// The arrival of a request that was told to retry.
     refused: Option<Mono>,
@@ -110,7 +114,11 @@ pub(super) struct OffsetCopier {
     /// When it is due, and the state of the mirrors that it saw last. Another one makes it due soon.
     next: (Mono, Offset),
     running: Option<Covered>,
+    /// It becomes `covered` once its offsets are committed.
+    stored: Option<Covered>,
     covered: Option<Covered>,
+    /// By coordinator.
+    uncommitted: BTreeMap<i32, Need>,
     urgent: Round,
     urgent_at: Mono,
     wants: BTreeMap<Str, Want>,
@@ -140,6 +148,40 @@ impl OffsetCopier {
     /// So long ago, all running copies had what their source had.
     pub fn on_synced(&mut self, now: Mono, age_ms: u64) {
         self.periodic.on_synced(now, age_ms);
+    }
+
+    /// A coordinator has appended a group's offsets, or has refused to, as during a handover.
+    pub fn on_appended(&mut self, now: Mono, group: &str, coordinator: i32, need: Option<Need>) {
+        if let Some(need) = need {
+            self.uncommitted.insert(coordinator, need);
+            return;
+        }
+        if let Some(want) = self.wants.get_mut(group) {
+            want.doubted = now;
+        }
+        self.uncover(coordinator);
+    }
+
+    /// Reports no copy of a coordinator's groups until the next round, which is due soon.
+    fn uncover(&mut self, coordinator: i32) {
+        for round in [&mut self.running, &mut self.stored, &mut self.covered].into_iter().flatten()
+        {
+            round.coordinators.retain(|index| *index != coordinator);
+        }
+        self.next.1 = Offset(0);
+    }
+
+    fn await_commits(&mut self, is_committed: &dyn Fn(Need) -> Option<bool>) {
+        for (coordinator, need) in std::mem::take(&mut self.uncommitted) {
+            match is_committed(need) {
+                Some(true) => {}
+                Some(false) => _ = self.uncommitted.insert(coordinator, need),
+                None => self.uncover(coordinator),
+            }
+        }
+        if self.uncommitted.is_empty() && self.stored.is_some() {
+            self.covered = self.stored.take();
+        }
     }
 
     /// The groups of one kind that wait, with their topics.
@@ -175,11 +217,11 @@ impl OffsetCopier {
         let retried = want.refused.filter(|_| now.ms_since(want.asked) <= timing.client_retry_ms);
         let since = retried.or(held_since).unwrap_or(now);
         (want.asked, want.refused) = (now, None);
-        // Between two epochs of its coordinator, a copy may have been refused or truncated.
+        // Between two epochs of its coordinator, a copy may have been truncated.
         if want.epoch.replace(epoch).is_some_and(|last| last != epoch) {
-            want.reloaded = now;
+            want.doubted = now;
         }
-        let fresh = since.max(want.reloaded);
+        let fresh = since.max(want.doubted);
         want.since = want.since.max(fresh);
         want.topics.extend(topics.iter().copied());
         want.is_share = asker == Asker::ShareJoin;
@@ -217,6 +259,7 @@ impl OffsetCopier {
             *self = OffsetCopier::default();
             return out;
         }
+        self.await_commits(here.is_committed);
         let cutover = self.unfinished_cutover(port, here.metadata, &source.name);
         (self.periodic.cutover, self.urgent.cutover) = (cutover, cutover);
         self.advance_urgent(port, here, source, &mut out);
@@ -276,7 +319,9 @@ impl OffsetCopier {
             if let Some(last) = self.covered.as_ref().filter(|_| outcome.is_held) {
                 covered.began = last.began;
             }
-            self.covered = Some(covered);
+            // Its last groups are appended after this call.
+            self.stored = Some(covered);
+            port.after_ms(0);
         }
         self.on_outcome(self.periodic.began, outcome);
         self.findings.end_round(is_complete);

@@ -156,6 +156,10 @@ impl Node {
             is_congested: room == Room::Full && durable == self.mirrors.offsets_stored_after,
             leader_of: &|log| replicas.leader_of(log).map(|(node, _)| node),
             coordinators: &|| loaded().map(|(index, _)| index).collect(),
+            is_committed: &|need| {
+                let logs = &replicas.partitions;
+                (!logs.is_void(&need.into())).then(|| logs.is_met(&self.waits, need))
+            },
             groups_of: &|topic| {
                 loaded().flat_map(|(_, one)| one.with_copies(metadata, topic)).collect()
             },
@@ -177,7 +181,9 @@ impl Node {
                 true => groups.copy_starts(turn, &group, offsets).map(|()| Kept::default()),
                 false => groups.copy_offsets(turn, &group, offsets),
             });
-        // If the coordinator has moved, its successor copies them.
+        let count = self.metadata().topic(OFFSETS_TOPIC).map_or(1, |one| one.partitions.len());
+        let (index, need) = (partition_of(&group, count), stored.as_ref().ok().map(|one| one.1));
+        self.mirrors.on_appended(ctx.now.mono, &mirror, &group, index, need);
         if let Ok((result, _)) = stored {
             self.mirrors.on_stored(&mirror, &group, result);
         }

@@ -54,6 +54,38 @@ fn a_copy_from_an_earlier_epoch_of_the_coordinator_does_not_count() {
 }
 
 #[test]
+fn a_refused_copy_does_not_count() {
+    let (mut copier, at) = (OffsetCopier::default(), |ms| port_at(ms).now());
+    let (asker, held_since) = (Asker::Fetch { is_last: false }, Some(at(1000)));
+    let demand = Demand { group: "g", topics: &[], asker, held_since, epoch: Epoch(1) };
+    copier.wants.insert("g".into(), Want { copied: Some(at(1000)), ..Want::default() });
+    assert!(!copier.awaits(&mut port_at(1100), NAME, demand));
+    copier.on_appended(at(1200), "g", 0, None);
+    assert!(copier.awaits(&mut port_at(1300), NAME, demand));
+    assert_eq!(copier.waiting(false).len(), 1);
+}
+
+#[test]
+fn a_round_is_reported_for_the_coordinators_that_have_committed_it() {
+    let need = Need::Committed { log: LogId(7), epoch: Epoch(1), end: Offset(9) };
+    // What the second coordinator has appended, and what has become of that.
+    for row @ (appended, is_committed, expected) in [
+        (Some(need), Some(true), &[0, 1][..]),
+        (Some(need), Some(false), &[]),
+        (Some(need), None, &[0]),
+        (None, Some(true), &[0]),
+    ] {
+        let running = Some(Covered { began: Mono(0), from: Offset(0), coordinators: vec![0, 1] });
+        let mut copier = OffsetCopier { running, ..Default::default() };
+        let outcome = Outcome { is_complete: true, ..Outcome::default() };
+        copier.end_periodic(&mut port_at(0), &[0, 1], outcome);
+        copier.on_appended(Mono(0), "g", 1, appended);
+        copier.await_commits(&|_| is_committed);
+        assert_eq!(copier.report(Mono(0)).coordinators, expected, "{row:?}");
+    }
+}
+
+#[test]
 fn a_periodic_round_does_not_overwrite_the_offsets_of_a_later_urgent_one() {
     let metadata = metadata(&[("t", Phase::Mirroring)]);
     let topic = metadata.topic("t").expect("a topic");
@@ -72,6 +104,7 @@ fn a_periodic_round_does_not_overwrite_the_offsets_of_a_later_urgent_one() {
         is_congested: false,
         leader_of: &|_| None,
         coordinators: &|| vec![0],
+        is_committed: &|_| Some(true),
         groups_of: &|_| Vec::new(),
         copies_of: &|_| Vec::new(),
     };
@@ -96,7 +129,7 @@ fn a_share_group_that_lacks_its_records_waits_alone() {
     let outcome = Outcome { is_complete: true, lagging, ..Outcome::default() };
     copier.end_periodic(&mut port_at(1000), &[0], outcome);
     assert_eq!(Vec::from_iter(copier.waiting(true).keys().map(|group| &**group)), ["a"]);
-    assert!(copier.covered.is_some());
+    assert!(copier.stored.is_some());
 }
 
 #[test]

@@ -23,7 +23,7 @@ impl World {
         let mut copies = Copies::new();
         for node in nodes {
             for (log, one) in node.partitions().iter() {
-                if node.metadata().mirrors().phase(one.place().0).is_some() {
+                if node.metadata().mirrors().is_copy(one.place().0) {
                     let known = copies.entry(*log).or_default();
                     *known = one.high_watermark().max(*known);
                 }
@@ -78,7 +78,7 @@ impl Probe<'_> {
             let shown = response.topics.iter().find(|t| t.name.as_deref() == Some(&*topic.name));
             for (index, partition) in topic.partitions.iter().enumerate() {
                 let shown = shown.and_then(|topic| topic.partitions.get(index));
-                let is_copy = informed.metadata().mirrors().phase(topic.id).is_some();
+                let is_copy = informed.metadata().mirrors().is_copy(topic.id);
                 let copied =
                     is_copy.then(|| copies.get(&partition.log).copied().unwrap_or_default());
                 let untrue = shown.map_or(Some("is missing".into()), |shown| {
