@@ -106,6 +106,7 @@ pub(crate) struct Health {
     /// Whether a repair waits for a checkpoint. Until then the corrupt records cannot be fetched.
     needs_checkpoint: bool,
     checkpoint: Stall,
+    owner_file: Stall,
     reads: Stall,
     workers: Stall,
     metadata: Stall,
@@ -209,6 +210,7 @@ impl Health {
         }
         self.backlog.observe((room == Room::Full).then_some(self.room_changes));
         self.checkpoint.observe(self.needs_checkpoint.then_some(0));
+        self.owner_file.observe(storage.awaited_owner_file().map(|log| log.0));
         self.reads.observe(seen.oldest_read);
         self.workers.observe(seen.is_validating.then_some(self.checked));
         self.metadata.observe(seen.stale_metadata_end);
@@ -225,6 +227,7 @@ impl Health {
             (self.journal, "a journal sync"),
             (self.backlog, "a segment write"),
             (self.checkpoint, "a checkpoint that a repair needs"),
+            (self.owner_file, "the rewrite of a partition.metadata file"),
             (self.reads, "a disk read"),
             (self.workers, "the validation of a batch"),
         ];

@@ -380,9 +380,16 @@ impl Storage {
             Err(e) => e.to_string(),
         };
         log.writer.owner = DirectoryOwner::Lost;
+        self.lost_owner = Some(id);
         notes.push(Note::Warning(format!("{path}: {why}; rewriting it")));
         self.marks.mark(Mark::OwnerLost);
         true
+    }
+
+    /// A log whose segments cannot be read until its `partition.metadata` is rewritten.
+    pub fn awaited_owner_file(&self) -> Option<LogId> {
+        let is_lost = |log: &Log| log.writer.owner == DirectoryOwner::Lost;
+        self.lost_owner.filter(|id| self.logs.get(id).is_some_and(is_lost))
     }
 
     /// A log's new first offset is durable.
