@@ -125,8 +125,8 @@ pub struct Storage {
     replaced: VecDeque<(Mono, LogId, SegmentName)>,
     /// The log and end offset of the last append. Nothing decides by it.
     last_append: Option<(LogId, Offset)>,
-    /// The last log whose `partition.metadata` had to be rewritten.
-    lost_owner: Option<LogId>,
+    /// The logs whose `partition.metadata` is being rewritten.
+    lost_owners: BTreeSet<LogId>,
     /// Rare states that it and who has it came to; see also [`Storage::all_marks`].
     pub marks: MarkCounts,
 }
@@ -175,7 +175,7 @@ impl Storage {
             reindex: Reindex::default(),
             replaced: VecDeque::new(),
             last_append: None,
-            lost_owner: None,
+            lost_owners: BTreeSet::new(),
             marks: MarkCounts::default(),
         }
     }

@@ -319,6 +319,9 @@ impl Storage {
             Progress::Done { bytes } => {
                 self.space.unwritten_bytes -= bytes;
                 self.space.taken();
+                if step == SegmentStep::Made {
+                    self.lost_owners.remove(&id);
+                }
                 self.tell(id);
             }
         }
@@ -380,7 +383,7 @@ impl Storage {
             Err(e) => e.to_string(),
         };
         log.writer.owner = DirectoryOwner::Lost;
-        self.lost_owner = Some(id);
+        self.lost_owners.insert(id);
         notes.push(Note::Warning(format!("{path}: {why}; rewriting it")));
         self.marks.mark(Mark::OwnerLost);
         true
@@ -389,7 +392,7 @@ impl Storage {
     /// A log whose segments cannot be read until its `partition.metadata` is rewritten.
     pub fn awaited_owner_file(&self) -> Option<LogId> {
         let is_lost = |log: &Log| log.writer.owner == DirectoryOwner::Lost;
-        self.lost_owner.filter(|id| self.logs.get(id).is_some_and(is_lost))
+        self.lost_owners.iter().copied().find(|id| self.logs.get(id).is_some_and(is_lost))
     }
 
     /// A log's new first offset is durable.
