@@ -92,7 +92,7 @@ struct Want {
     copied: Option<Mono>,
     /// Its coordinator's leader epoch when it last asked.
     epoch: Option<Epoch>,
-    /// A copy that began before this time may not be stored.
+    /// A copy that began before this time might not have been stored.
     doubted: Mono,
     asked: Mono,
     /// The arrival of a request that was told to retry.
