@@ -6,6 +6,7 @@
 use super::{Death, Node, World};
 use crate::chance::{Chance, Entity, Purpose};
 use crate::failure::Failure;
+use crate::heap::SECOND;
 use crate::ledger::RestartSnapshots;
 use crate::ledger::replicas::Derived;
 use crate::platter::Fates;
@@ -98,6 +99,13 @@ impl World {
 
     fn births(&mut self, id: u32) -> Result<RestartSnapshots, Failure> {
         let mut chance = Chance::of(self.seed, Entity::Node(id), Purpose::Audit);
+        // The scrubber never rests, and what it has just found is not in the journal yet.
+        let until = self.now + SECOND;
+        let done = |world: &World| {
+            let node = &world.nodes[id as usize];
+            !node.listening || node.shard.node().storage().is_journal_idle() || world.now >= until
+        };
+        self.run_until(super::audit::PATIENCE, "liveness", "a sync", done)?;
         let node = &self.nodes[id as usize];
         let mut births = RestartSnapshots { node: id, ..RestartSnapshots::default() };
         node.describe(RestartSnapshots::AT_REST, &mut births);

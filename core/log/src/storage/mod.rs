@@ -443,6 +443,11 @@ impl Storage {
         !self.is_synced() || self.after.iter().any(is_hard_state)
     }
 
+    /// Whether every frame is durable, also those that nothing waits for.
+    pub fn is_journal_idle(&self) -> bool {
+        self.journal.open_frames() == 0 && !self.journal.is_writing()
+    }
+
     /// How far the log is durable with each group that is not durable yet and tells of it.
     pub fn told(&self, log: LogId) -> Vec<(GroupSeq, Offset)> {
         self.log(log).news().collect()
