@@ -14,18 +14,26 @@ use sordini_wire::message::metadata::{
     MetadataRequest, MetadataResponse, MetadataResponsePartition,
 };
 
-/// The high watermarks of the mirrored partitions.
-type Copies = BTreeMap<LogId, Offset>;
+/// How far a mirrored partition was at some time.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Progress {
+    high_watermark: Offset,
+    /// The log end offset on each node.
+    ends: BTreeMap<u32, Offset>,
+}
+
+type Copies = BTreeMap<LogId, Progress>;
 
 impl World {
     fn copies(&self) -> Copies {
-        let nodes = self.nodes.iter().filter(|node| node.up).map(|node| node.shard.node());
+        let nodes = self.nodes.iter().filter(|node| node.up);
         let mut copies = Copies::new();
-        for node in nodes {
+        for (id, node) in nodes.map(|node| (node.id, node.shard.node())) {
             for (log, one) in node.partitions().iter() {
                 if node.metadata().mirrors().is_copy(one.place().0) {
                     let known = copies.entry(*log).or_default();
-                    *known = one.high_watermark().max(*known);
+                    known.high_watermark = one.high_watermark().max(known.high_watermark);
+                    known.ends.insert(id, one.end());
                 }
             }
         }
@@ -74,13 +82,13 @@ impl Probe<'_> {
         if readiness != Readiness::Ready && self.world.can_control(self.majority) {
             return Err(Miss::Retry(format!("it is not ready: {readiness}")));
         }
+        let new = Progress::default();
         for topic in informed.metadata().topics() {
             let shown = response.topics.iter().find(|t| t.name.as_deref() == Some(&*topic.name));
             for (index, partition) in topic.partitions.iter().enumerate() {
                 let shown = shown.and_then(|topic| topic.partitions.get(index));
                 let is_copy = informed.metadata().mirrors().is_copy(topic.id);
-                let copied =
-                    is_copy.then(|| copies.get(&partition.log).copied().unwrap_or_default());
+                let copied = is_copy.then(|| copies.get(&partition.log).unwrap_or(&new));
                 let untrue = shown.map_or(Some("is missing".into()), |shown| {
                     let (leader, isr) = (shown.leader_id, &shown.isr_nodes);
                     let why = self.untruth(partition, shown, copied)?;
@@ -98,7 +106,7 @@ impl Probe<'_> {
         &self,
         partition: &Partition,
         shown: &MetadataResponsePartition,
-        copied: Option<Offset>,
+        copied: Option<&Progress>,
     ) -> Option<String> {
         let (world, log) = (&*self.world, partition.log);
         let replica_at = |id: i32| {
@@ -134,7 +142,7 @@ impl Probe<'_> {
             return Some(format!("that replica does not serve epoch {}", shown.leader_epoch));
         }
         let committed = leader.high_watermark();
-        let committed = copied.map_or(committed, |earlier| committed.min(earlier));
+        let committed = copied.map_or(committed, |earlier| committed.min(earlier.high_watermark));
         let is_behind = |id: &&i32| {
             replica_at(**id).is_none_or(|replica| {
                 let synced = world.nodes[**id as usize].shard.node().storage().synced(log);
@@ -145,14 +153,18 @@ impl Probe<'_> {
             return Some(format!("node {id} is down or is missing committed records"));
         }
         // A healthy follower may be slower than the mirror's source.
-        if committed < leader.high_watermark() {
-            return None;
-        }
+        let is_catching_up = |id: i32| {
+            let (Some(earlier), Some(replica)) = (copied, replica_at(id)) else { return false };
+            let has_advanced = earlier.ends.get(&(id as u32)) != Some(&replica.end());
+            let synced = world.nodes[id as usize].shard.node().storage().synced(log);
+            has_advanced && synced < leader.end()
+        };
         // A leader outside the majority may be unable to reach some of it.
         let voters = partition.members.voters.iter();
         let mut owed = voters
             .filter(|id| is_healthy(shown.leader_id) && world.is_healthy(self.majority, **id));
-        let missing = owed.find(|id| !shown.isr_nodes.contains(&id.node.0))?;
+        let missing =
+            owed.find(|id| !shown.isr_nodes.contains(&id.node.0) && !is_catching_up(id.node.0))?;
         Some(format!("node {} is healthy", missing.node.0))
     }
 }
