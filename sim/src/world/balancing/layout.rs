@@ -18,6 +18,8 @@ pub(super) struct Machine {
     /// The size of its disk, if the broker is told it.
     pub disk: Option<u64>,
     pub used: u64,
+    /// The bytes that running moves have yet to copy to it.
+    pub incoming: u64,
     pub is_voter: bool,
     /// By an operator.
     pub is_demoted: bool,
@@ -108,7 +110,7 @@ impl Layout {
         self.nodes.values().filter(move |node| {
             node.is_open()
                 && !partition.replicas.contains(&node.id)
-                && node.fill_with(bytes) + 5 <= percent
+                && node.fill_with(node.incoming + bytes) + 5 <= percent
         })
     }
 
@@ -137,12 +139,18 @@ impl World {
             let (id, marks) = (node.0 as u32, metadata.balance().marks(*node));
             let configs = metadata.configs(&Resource::broker(Some(*node)));
             let troubled = marks.filter(|marks| marks.trouble.is_some());
+            let all = metadata.topics().flat_map(|topic| &topic.partitions);
+            let incoming = all.filter(|one| one.added().any(|to| to == *node)).map(|one| {
+                let copied = self.nodes[id as usize].bytes_of(one.log);
+                timeline.size(one.log, self.now).saturating_sub(copied)
+            });
             let machine = Machine {
                 id,
                 state: sample.states[id as usize],
                 rack: self.scenario.rack_of(id).map(rack),
                 disk: self.scenario.disk_bytes_of(id),
                 used: sample.used[id as usize],
+                incoming: incoming.sum(),
                 is_voter: metadata.members().voters.iter().any(|voter| voter.node == *node),
                 is_demoted: configs.get("broker.demoted").is_some_and(|value| value == "true"),
                 is_closed: crate::world::resizing::is_closed(metadata, *node),
