@@ -219,8 +219,13 @@ pub fn partition_section(log: LogId, saved: &Saved) -> Section {
 
 /// The topics that a checkpoint speaks of.
 pub fn metadata_of(checkpoint: &Checkpoint) -> Result<Metadata> {
+    Ok(committed_of(checkpoint)?.drafted_state()?)
+}
+
+/// The same, with the uncommitted records kept apart.
+pub(crate) fn committed_of(checkpoint: &Checkpoint) -> Result<Committed<Metadata>> {
     let section = checkpoint.sections.iter().find(|s| s.name == section::METADATA);
     let section = section.context("the checkpoint does not say which topics there are")?;
     Part::Section(section::METADATA).known(section.version.into())?;
-    Ok(Committed::load(section.version, &section.bytes)?.drafted_state()?)
+    Ok(Committed::load(section.version, &section.bytes)?)
 }

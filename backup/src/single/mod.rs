@@ -17,16 +17,17 @@ mod tiered;
 
 use crate::disk::{Disk, Lock, Mode};
 use crate::host::{Host, Total};
-use crate::resting::{Resting, metadata_of, read_checkpoint, read_journal};
+use crate::resting::{Resting, committed_of, metadata_of, read_checkpoint, read_journal};
 use crate::{CHECKPOINT_REQUEST, FORMAT_FILE, LOCK_FILE, Remedy, owned, workers};
 use anyhow::{Context, Result, bail, ensure};
 use files::{Copied, Copy, Suspects};
 use pins::Pins;
 use places::Places;
+use sordini_core::metadata::Metadata;
 use sordini_core::partition::Saved;
 use sordini_log::checkpoint::{Checkpoint, SavedLog};
 use sordini_log::format::section;
-use sordini_log::{GroupSeq, LogDir, LogId, SegmentName};
+use sordini_log::{GroupSeq, LogDir, LogId, Offset, SegmentName};
 use sordini_mutant::mutant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -86,7 +87,9 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
              open: free space on its disk, raise `ulimit -n`, or back up with --broker"
         );
         let mut checkpoint = next_checkpoint(host, data)?;
-        refuse_strangers(&checkpoint, &backup, dir)?;
+        let committed = committed_of(&checkpoint)?;
+        refuse_strangers(&committed.drafted_state()?, &backup, dir)?;
+        omit_covered_metadata(&mut checkpoint, committed.end());
         let sources: Vec<LogDir> = checkpoint.logs.iter().map(|log| log.dir.clone()).collect();
         let mut is_whole = true;
         for log in &mut checkpoint.logs {
@@ -221,8 +224,23 @@ fn refuse_stopped(disk: &dyn Disk, data: &Path) -> Result<()> {
     }
 }
 
-fn refuse_strangers(checkpoint: &Checkpoint, backup: &Resting<'_>, dir: &Path) -> Result<()> {
-    let metadata = metadata_of(checkpoint)?;
+/// A checkpoint has the state of the metadata below `end`, so the broker deletes those segments as
+/// soon as it is complete.
+fn omit_covered_metadata(checkpoint: &mut Checkpoint, end: Offset) {
+    let Some(log) = checkpoint.logs.iter_mut().find(|log| log.dir.log == LogId::METADATA) else {
+        return;
+    };
+    let covered = log.segments.iter().take_while(|segment| segment.next <= end).count();
+    if let Some(last) = log.segments.drain(..covered).next_back() {
+        log.start = log.start.max(last.next);
+        log.faulty.remove(Offset(0), log.start);
+    }
+    if log.segments.is_empty() {
+        log.last_block.clear();
+    }
+}
+
+fn refuse_strangers(metadata: &Metadata, backup: &Resting<'_>, dir: &Path) -> Result<()> {
     ensure!(
         metadata.nodes().is_empty(),
         "a cluster node cannot be backed up through its data directory: back up the whole cluster \
