@@ -345,8 +345,17 @@ impl<'a> Recovery<'a> {
     }
 
     fn keep_faulty(&mut self, s: &Suspect, next: Option<&Suspect>) {
-        let echo = next.and_then(|n| n.footer.as_ref()).map(Footer::echo);
-        let saved = salvage::salvage(&s.payload, s.footer.as_ref(), echo.as_ref());
+        let next = next.and_then(|n| n.footer.as_ref());
+        let echo = next.map(Footer::echo);
+        // The remnant of a cut group of the same size has a valid footer, for other frames.
+        let is_remnant = s.footer.as_ref().zip(next).is_some_and(|(own, next)| {
+            let named = next.echo();
+            next.lap > own.lap && named.whole && named != Echo::of(own.entries())
+        });
+        let saved = match is_remnant {
+            true => salvage::salvage(&Bytes::new(), None, echo.as_ref()),
+            false => salvage::salvage(&s.payload, s.footer.as_ref(), echo.as_ref()),
+        };
         let lsn = s.candidate.as_ref().map_or(self.image.next_lsn, |c| c.lsn);
         let at = s.candidate.as_ref().map(|c| (self.survey.number(c), c.at));
         let (seq, damage) = (s.seq, s.damage);

@@ -77,6 +77,7 @@ impl Survey {
             survey.add(number, bytes)?;
         }
         survey.find_groups()?;
+        survey.drop_remnants();
         survey.find_laps();
         Ok(survey)
     }
@@ -149,6 +150,19 @@ impl Survey {
             }
         }
         Ok(())
+    }
+
+    /// If the disk loses the group that replaced a cut one, the blocks of that one show again. It
+    /// is incomplete, and the next group, of a later lap, does not begin at its end.
+    fn drop_remnants(&mut self) {
+        let is_remnant = |at: usize, c: &Candidate| {
+            self.live.get(at + 1).is_some_and(|next| {
+                (next.seq.0 == c.seq.0 + 1 && next.lap > c.lap && next.lsn != c.end())
+                    && self.damage(c).new < c.blocks
+            })
+        };
+        let kept = self.live.iter().enumerate().filter(|(at, c)| !is_remnant(*at, c));
+        self.live = kept.map(|(_, c)| *c).collect();
     }
 
     /// Finds the largest lap, also among the blocks that are not valid: what is written next must

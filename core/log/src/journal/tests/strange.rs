@@ -5,6 +5,7 @@ use super::rig::{Platter, Rig, append, recovered, small};
 use crate::GroupSeq;
 use crate::disk::{BLOCK_BYTES, Block};
 use crate::journal::block::{self, Found, Head};
+use crate::journal::frame::Frame;
 use crate::journal::{Finding, JournalError};
 
 /// A journal whose groups have so many blocks, all in its first file.
@@ -56,6 +57,29 @@ fn a_later_group_is_never_of_an_earlier_life() {
     second.group([append(1, 0, 0, 1700)]);
     copy(&first.platter, &mut second.platter, 2);
     assert!(refused(&second.platter, 1).contains("does not follow commit batch 1"));
+}
+
+/// The disk has lost the write that replaced a torn group, whichever block of that one was left.
+#[test]
+fn a_cut_group_does_not_return_when_its_replacement_is_lost() {
+    for (blocks, missing) in [1, 2, 3].into_iter().flat_map(|blocks| [(blocks, 1), (blocks, 2)]) {
+        let mut first = groups(&[]);
+        first.group([append(1, 0, 0, 4100), append(2, 0, 0, 100)]);
+        let mut torn = first.platter;
+        clear(&mut torn, missing);
+        let image = recovered(&torn, GroupSeq(1)).expect("one group is in flight");
+        let mut second = Rig::boot(small(), torn.clone(), &image);
+        second.group([append(3, 0, 4, blocks * 3700 - 2000)]);
+        second.group([append(3, 5, 5, 100)]);
+        (1..=blocks).for_each(|at| copy(&torn, &mut second.platter, at));
+
+        let image = recovered(&second.platter, GroupSeq(1)).expect("one group is lost");
+        let [Frame::FaultyMark { log, from, to, .. }] = image.groups[0].frames[..] else {
+            panic!("{blocks} blocks over a group without block {missing}: {:?}", image.findings);
+        };
+        assert_eq!((log.0, from.0, to.0), (3, 0, 5));
+        assert_eq!(image.groups[1].frames, second.groups[&GroupSeq(2)]);
+    }
 }
 
 #[test]
