@@ -211,7 +211,8 @@ impl Health {
         self.backlog.observe((room == Room::Full).then_some(self.room_changes));
         self.checkpoint.observe(self.needs_checkpoint.then_some(0));
         // One that finishes does not help the logs that wait behind it.
-        self.owner_file.observe(storage.awaited_owner_file().map(|_| 0));
+        let awaited = storage.awaited_owner_file().filter(|_| room != Room::ReadOnly);
+        self.owner_file.observe(awaited.map(|_| 0));
         self.reads.observe(seen.oldest_read);
         self.workers.observe(seen.is_validating.then_some(self.checked));
         self.metadata.observe(seen.stale_metadata_end);

@@ -286,6 +286,7 @@ impl Storage {
         self.writes.dequeue(&mut gone);
         self.checkpointing.progress(log, None);
         self.untold.remove(&log);
+        self.lost_owners.remove(&log);
         self.spares.forget(log);
         self.cached_bytes -= mutant!(S15, gone.cache.bytes(), 0);
         self.space.unwritten_bytes -= gone.appended_bytes - gone.written_bytes;
