@@ -155,7 +155,7 @@ impl Probe<'_> {
         // A healthy follower may be slower than the mirror's source.
         let is_catching_up = |id: i32| {
             let (Some(earlier), Some(replica)) = (copied, replica_at(id)) else { return false };
-            let has_advanced = earlier.ends.get(&(id as u32)) != Some(&replica.end());
+            let has_advanced = earlier.ends.get(&(id as u32)) < Some(&replica.end());
             let synced = world.nodes[id as usize].shard.node().storage().synced(log);
             has_advanced && synced < leader.end()
         };
