@@ -320,3 +320,33 @@ fn prune(disk: &dyn Disk, dir: &Path, backup: &Checkpoint) -> Result<()> {
     }
     owned::prune(disk, dir, &|name| needed.contains(name))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::resting::empty_log;
+    use sordini_core::metadata::TopicId;
+    use sordini_log::{Segment, Wall};
+
+    #[test]
+    fn only_metadata_segments_with_uncommitted_records_are_copied() {
+        let log = |log| SavedLog {
+            end: Offset(20),
+            segments: Vec::from([0, 10].map(|base| Segment {
+                next: Offset(base + 10),
+                ..Segment::new(Offset(base), Wall(0))
+            })),
+            last_block: vec![1].into(),
+            ..empty_log(LogDir { name: "any".into(), log }, TopicId::METADATA, 0)
+        };
+        for (committed, start, left) in [(9, 0, 2), (10, 10, 1), (19, 10, 1), (20, 20, 0)] {
+            let logs = vec![log(LogId::METADATA), log(LogId(7))];
+            let mut checkpoint = Checkpoint { logs, ..Checkpoint::default() };
+            omit_covered_metadata(&mut checkpoint, Offset(committed));
+            let metadata = &checkpoint.logs[0];
+            assert_eq!((metadata.start, metadata.segments.len()), (Offset(start), left));
+            assert_eq!(metadata.last_block.is_empty(), left == 0);
+            assert_eq!(checkpoint.logs[1], log(LogId(7)));
+        }
+    }
+}
