@@ -14,6 +14,8 @@ use std::collections::VecDeque;
 
 /// Longer than any pause between the retries of an append.
 const QUIET: Nanos = 5 * SECOND;
+/// A cleaning's checkpoints follow within [`QUIET`], and the replaced segments linger as long again.
+const REMOVAL: Nanos = 2 * QUIET;
 /// Sessions, locks and transactions time out within this, and each appends once.
 const SETTLING_MAX: Nanos = 120 * SECOND;
 /// Rates are measured over at most so many seconds.
@@ -29,7 +31,7 @@ pub(super) struct Idle {
     appended: Option<(Nanos, LogId)>,
     pub uploaded_at: Nanos,
     cleaned_at: Nanos,
-    /// The cleaners' recent reads and writes. Checkpoints and removals follow within [`QUIET`].
+    /// The cleaners' recent reads and writes.
     cleanings: VecDeque<Nanos>,
     /// The totals before the first turn of each of the last seconds.
     samples: VecDeque<(Nanos, Totals)>,
@@ -51,7 +53,7 @@ impl Idle {
     }
 
     pub fn on_cleaning(&mut self, now: Nanos) {
-        while self.cleanings.pop_front_if(|at| *at + 2 * QUIET < now).is_some() {}
+        while self.cleanings.pop_front_if(|at| *at + REMOVAL + QUIET < now).is_some() {}
         self.cleanings.push_back(now);
         self.cleaned_at = now;
     }
@@ -76,7 +78,7 @@ impl World {
             return Ok(());
         };
         let mut totals = self.meter.totals;
-        let steps = self.meter.idle.cleanings.iter().filter(|step| **step + QUIET >= at).count();
+        let steps = self.meter.idle.cleanings.iter().filter(|step| **step + REMOVAL >= at).count();
         let jobs: usize = self.nodes.iter().map(|node| node.jobs.len()).sum();
         totals[Count::IdleCleanerSteps] += (steps + jobs) as u64;
         for (idle, all) in [
