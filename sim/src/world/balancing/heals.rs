@@ -75,7 +75,9 @@ impl World {
         // With another fault, a node may neither take a replica nor report its full disk.
         for node in layout.nodes.values_mut().chain(offloaded.nodes.values_mut()) {
             node.is_closed |= !self.can_work(&self.nodes[node.id as usize]);
-            node.disk.take_if(|_| self.faults_of(node.id).any(|name| name != "disk_full"));
+            let is_silent = !self.nodes[node.id as usize].listening;
+            node.disk
+                .take_if(|_| is_silent || self.faults_of(node.id).any(|name| name != "disk_full"));
         }
         for node in offloaded.nodes.values_mut() {
             node.used = node.used.saturating_sub(self.uploaded_bytes(node.id));
