@@ -34,6 +34,7 @@ impl World {
         }
         let Some((place, name)) = objects::name_of(key) else { return Ok(()) };
         let Some((topic, start, local_start)) = self.starts_of(place) else { return Ok(()) };
+        let local_start = self.start_after_clearing(node, place).unwrap_or(local_start);
         let mut copied = 0..0;
         for batch in objects::batches(object) {
             let last = batch.next_offset() as u64 - 1;
@@ -69,6 +70,15 @@ impl World {
         });
         let deleted = self.store.evidence.untiered_starts.get(&place).copied().unwrap_or(0);
         Some((log.name.clone(), start.max(deleted), local_start))
+    }
+
+    /// Where a node's own records begin, if a user has turned tiering off and asked for deletion.
+    /// An earlier leader may have offloaded more, but this one still serves those.
+    fn start_after_clearing(&self, node: u32, place: PartitionId) -> Option<u64> {
+        let mut replicas = self.nodes[node as usize].shard.node().partitions().values();
+        let led = replicas.find(|replica| replica.place() == place && replica.leads().is_some())?;
+        let tiering = led.config.tiering;
+        (!tiering.is_enabled && tiering.deletes_on_disable).then(|| led.start().0)
     }
 
     /// Whether retention or a client may have raised the log start offset beyond a batch.
