@@ -102,6 +102,8 @@ struct Reading {
     blocks: BTreeMap<(u32, u32), Bytes>,
     /// Those that the disk did not give, and why.
     withheld: BTreeMap<(u32, u32), String>,
+    /// How many blocks the last retry asked for.
+    retried: usize,
 }
 
 /// What recovery made of checkpoint and journal.
@@ -194,10 +196,13 @@ impl Boot {
                 if reading.left > 0 {
                     return Ok(None);
                 }
-                let reading = std::mem::take(&mut **reading);
                 if let Some(why) = journal_withheld(&reading.withheld, &reading.blocks) {
                     return Err(why);
                 }
+                if reading.retry(lent.out) {
+                    return Ok(None);
+                }
+                let reading = std::mem::take(&mut **reading);
                 self.replay(reading, lent)
             }
             Stage::Naming { .. } => match result {
@@ -416,15 +421,20 @@ impl Reading {
         let count = count as u32;
         self.left += count;
         lent.marks.mark(Mark::BlockByBlock);
-        lent.out.extend((0..count).map(|block| DiskOp {
-            kind: OpKind::Read {
-                file: FileName::Journal(file),
-                at: u64::from(block) * BLOCK_BYTES as u64,
-                len: BLOCK_BYTES as u64,
-            },
-            done: Done::Boot(BootStep::ReadBlock { file, block }),
-        }));
+        lent.out.extend((0..count).map(|block| read_block((file, block))));
         Ok(())
+    }
+
+    /// Reads the failed blocks again, until an attempt recovers none: an error may be transient,
+    /// and what recovery gives up stays lost. Returns whether there are reads to wait for.
+    fn retry(&mut self, out: &mut Vec<DiskOp>) -> bool {
+        if self.withheld.len() == self.retried {
+            return false;
+        }
+        self.retried = self.withheld.len();
+        self.left = self.retried as u32;
+        out.extend(std::mem::take(&mut self.withheld).into_keys().map(read_block));
+        self.left > 0
     }
 
     /// What was read of the journal, by file. A block that could not be read is full of ones, which
@@ -446,6 +456,12 @@ impl Reading {
         files.sort_unstable_by_key(|(file, _)| *file);
         files
     }
+}
+
+fn read_block((file, block): (u32, u32)) -> DiskOp {
+    let (at, len) = (u64::from(block) * BLOCK_BYTES as u64, BLOCK_BYTES as u64);
+    let kind = OpKind::Read { file: FileName::Journal(file), at, len };
+    DiskOp { kind, done: Done::Boot(BootStep::ReadBlock { file, block }) }
 }
 
 /// Whether a read failed because nothing is there, which is an answer.

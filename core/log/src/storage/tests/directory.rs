@@ -305,6 +305,33 @@ fn a_last_group_of_which_the_disk_does_not_give_a_block_is_not_cut() {
     assert_eq!(Rig::booted(rig.disk.clone()).read_all(LogId(1)), expected(0, end, 100));
 }
 
+#[test]
+fn a_transient_read_error_in_the_journal_loses_nothing() {
+    let mut rig = Rig::booted(young());
+    let mut places = Vec::new();
+    for _ in 0..3 {
+        rig.append(LogId(1), 3, 100);
+        rig.flush();
+        places.extend(rig.ops.iter().filter_map(|op| match &op.kind {
+            OpKind::Write { file: crate::disk::FileName::Journal(_), at, .. } => Some(*at),
+            _ => None,
+        }));
+        rig.run();
+    }
+    let end = rig.storage.end(LogId(1)).0;
+    let boot = |heals_after| {
+        let unreadable = Some(("journal/00000001.journal".into(), places[1]));
+        let mut disk = rig.disk.clone();
+        (disk.unreadable, disk.heals_after) = (unreadable, heals_after);
+        Rig::booted(disk)
+    };
+    // The read of the whole file fails, and then that of the block.
+    let mut healed = boot(Some(2));
+    assert!(healed.storage.faulty(LogId(1)).is_empty());
+    assert_eq!(healed.read_all(LogId(1)), expected(0, end, 100));
+    assert!(!boot(None).storage.faulty(LogId(1)).is_empty(), "a bad sector costs its records");
+}
+
 /// A directory with ten records of a log, all in a checkpoint.
 fn checkpointed() -> (Mem, LogId) {
     let mut rig = Rig::booted(Mem::default());

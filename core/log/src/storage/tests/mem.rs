@@ -29,6 +29,8 @@ pub struct Mem {
     pub renamed: u32,
     /// Reads that touch this byte of this file fail.
     pub unreadable: Option<(String, u64)>,
+    /// After so many failed reads, that byte can be read again.
+    pub heals_after: Option<u32>,
     /// A file of which nothing can be read.
     pub withheld: Option<String>,
 }
@@ -58,6 +60,7 @@ impl Default for Mem {
             denies: false,
             renamed: 0,
             unreadable: None,
+            heals_after: None,
             withheld: None,
         }
     }
@@ -235,6 +238,8 @@ impl Mem {
                 };
                 let is_withheld = self.withheld.as_ref() == Some(&path);
                 if is_withheld || self.unreadable.as_ref().is_some_and(bad) {
+                    self.heals_after = self.heals_after.map(|left| left.saturating_sub(1));
+                    self.unreadable.take_if(|_| self.heals_after == Some(0));
                     return Err(error(DiskErrorKind::Io, &path));
                 }
                 let bytes =
