@@ -145,6 +145,19 @@ struct Suspect {
     footer: Option<Footer>,
 }
 
+impl Suspect {
+    /// Whether it is what is left of a cut group, and the disk has lost the group of the same size
+    /// that replaced it. Its footer is valid then, but for other frames.
+    fn is_remnant(&self, next: &Suspect) -> bool {
+        let is_whole = matches!(self.damage, Damage { old: 0, torn: 0, rotten: 0, .. });
+        let footers = self.footer.as_ref().zip(next.footer.as_ref());
+        footers.filter(|(own, next)| !is_whole && next.lap > own.lap).is_some_and(|(own, next)| {
+            let named = next.echo();
+            named != Echo::default() && named != Echo::of(own.entries())
+        })
+    }
+}
+
 struct Recovery<'a> {
     survey: &'a Survey,
     from: GroupSeq,
@@ -263,6 +276,11 @@ impl<'a> Recovery<'a> {
             suspects.push(self.suspect(c.seq, Some(*c))?);
             last = Some(c);
         }
+        for i in 1..suspects.len() {
+            if suspects[i - 1].is_remnant(&suspects[i]) {
+                (suspects[i - 1].payload, suspects[i - 1].footer) = (Bytes::new(), None);
+            }
+        }
         Ok(suspects)
     }
 
@@ -345,17 +363,8 @@ impl<'a> Recovery<'a> {
     }
 
     fn keep_faulty(&mut self, s: &Suspect, next: Option<&Suspect>) {
-        let next = next.and_then(|n| n.footer.as_ref());
-        let echo = next.map(Footer::echo);
-        // The remnant of a cut group of the same size has a valid footer, for other frames.
-        let is_remnant = s.footer.as_ref().zip(next).is_some_and(|(own, next)| {
-            let named = next.echo();
-            next.lap > own.lap && named.whole && named != Echo::of(own.entries())
-        });
-        let saved = match is_remnant {
-            true => salvage::salvage(&Bytes::new(), None, echo.as_ref()),
-            false => salvage::salvage(&s.payload, s.footer.as_ref(), echo.as_ref()),
-        };
+        let echo = next.and_then(|n| n.footer.as_ref()).map(Footer::echo);
+        let saved = salvage::salvage(&s.payload, s.footer.as_ref(), echo.as_ref());
         let lsn = s.candidate.as_ref().map_or(self.image.next_lsn, |c| c.lsn);
         let at = s.candidate.as_ref().map(|c| (self.survey.number(c), c.at));
         let (seq, damage) = (s.seq, s.damage);
