@@ -5,6 +5,7 @@ use crate::host::Host;
 use crate::import::kafka::{KafkaLog, KafkaSegment};
 use crate::resting::{read_checkpoint, read_journal};
 use anyhow::{Context, Result, anyhow, bail};
+use sordini_core::metadata::remote::Manifest;
 use sordini_core::metadata::{Committed, Metadata, MetadataRecord, TopicId};
 use sordini_core::partition::Saved;
 use sordini_core::partition::aborted::Aborted;
@@ -92,9 +93,9 @@ impl Directory {
             };
             let id = TopicId(log.topic_id);
             if let Some(section) = sections.get(&log.dir.log)
-                && metadata.manifest((id, log.partition as i32)).is_some()
+                && let Some(manifest) = metadata.manifest((id, log.partition as i32))
             {
-                replica.log.tiered_aborts = aborts_at_start(host, section, &replica.log);
+                find_tiered_aborts(host, section, manifest, &mut replica.log);
             }
             replicas.insert((id, log.partition), replica);
         }
@@ -105,21 +106,26 @@ impl Directory {
     }
 }
 
-/// The aborted transactions within which a log begins. Should a marker be corrupt, nothing else in
-/// the segments shows that it is missing.
-fn aborts_at_start(host: &dyn Host, section: &Section, log: &KafkaLog) -> Vec<(i64, u64)> {
-    let Some(saved) = Saved::load(section.version, &section.bytes) else { return Vec::new() };
+/// Finds the aborted transactions within which a log begins. Should a marker be corrupt, nothing
+/// else in the segments shows that it is missing.
+fn find_tiered_aborts(host: &dyn Host, section: &Section, manifest: &Manifest, log: &mut KafkaLog) {
+    let Some(saved) = Saved::load(section.version, &section.bytes) else { return };
     let (mut list, start) = (saved.transactions.aborted, Offset(log.first()));
     let mut spanning: Vec<Aborted> = list.between(start, start).copied().collect();
     while let Some(file) = list.unread() {
         if file.first < start {
             let bytes = host.disk().read(&log.path.join(format!("{}.txnindex", file.segment)));
-            let filed = bytes.ok().and_then(|bytes| file.read(&bytes)).unwrap_or_default();
-            spanning.extend(filed.iter().filter(|one| one.first < start && start <= one.marker));
+            let filed = bytes.ok().and_then(|bytes| file.read(&bytes));
+            // The manifest knows them too, but only at its end.
+            if filed.is_none() && manifest.end == start {
+                return log.set_tiered_aborts(manifest);
+            }
+            let filed = filed.into_iter().flatten();
+            spanning.extend(filed.filter(|one| one.first < start && start <= one.marker));
         }
         list.lose(file.segment);
     }
-    spanning.iter().map(|one| (one.producer_id, one.first.0)).collect()
+    log.tiered_aborts = spanning.iter().map(|one| (one.producer_id, one.first.0)).collect();
 }
 
 /// The leader epochs of a log, with their start offsets.

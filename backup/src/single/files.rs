@@ -175,7 +175,11 @@ impl Copy<'_> {
         }
         for (name, bytes) in &indexes {
             let new = self.to.join(format!("{name}-new"));
-            disk.write(&new, bytes)?;
+            // The list of aborted transactions cannot be rebuilt if a marker is corrupt.
+            match name.ends_with(".txnindex") {
+                true => disk.write_synced(&new, bytes)?,
+                false => drop(disk.write(&new, bytes)?),
+            }
             disk.move_file(&new, &self.to.join(name))?;
         }
         Ok(Copied::Whole)
