@@ -302,6 +302,11 @@ impl Journal {
         self.flight.is_some()
     }
 
+    /// Whether every frame is durable.
+    pub fn is_idle(&self) -> bool {
+        self.open.is_empty() && self.queue.is_empty() && self.flight.is_none()
+    }
+
     /// Bytes of the frames that are not durable.
     pub fn unsynced_bytes(&self) -> u64 {
         let waiting: usize = self.queue.iter().chain([&self.open]).map(Open::bytes).sum();

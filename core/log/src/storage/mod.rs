@@ -446,7 +446,7 @@ impl Storage {
 
     /// Whether every frame is durable, also those that nothing waits for.
     pub fn is_journal_idle(&self) -> bool {
-        self.journal.open_frames() == 0 && !self.journal.is_writing()
+        self.journal.is_idle()
     }
 
     /// How far the log is durable with each group that is not durable yet and tells of it.
