@@ -61,6 +61,7 @@ counts! {
     IdleTieringRounds "tiering intervals while idle times nodes";
     IdleCleanerSteps "reads, writes and jobs of cleaners while idle";
     IdleReportSlices "further slices of load reports while idle";
+    Replayed "bytes of the journal replayed by recoveries";
 }
 
 /// The ratios that `--cost` prints: name, cost, and the work that it is divided by.

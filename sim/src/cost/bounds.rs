@@ -67,9 +67,10 @@ bounds! {
     Writes "disk writes",
     Rule::Total(DiskWritten, &[
         (8, NodeAppended), (4, Replicated), (32 * KIB, NodeRequests), (32 * KIB, NodeUpsets),
-        (256 * KIB, NodeSeconds),
+        (256 * KIB, NodeSeconds), (1, Replayed),
     ]),
-    "a replica writes its journal, segments and checkpoints, and each sync takes a whole block";
+    "a replica writes its journal, segments and checkpoints, each sync takes a whole block, and a \
+     recovery writes again what it replays";
 
     Cleanings "compaction",
     Rule::Total(Cleaned, &[(1000, NodeCompactable), (16 * KIB, NodeUpsets)]),

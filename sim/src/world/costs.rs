@@ -137,6 +137,11 @@ fn count_repair_responses(mut frames: &[u8]) -> u64 {
 }
 
 impl Meter {
+    /// A node has recovered so many bytes from its journal.
+    pub(super) fn count_replay(&mut self, bytes: u64) {
+        self.totals[Count::Replayed] += bytes;
+    }
+
     fn observe(&mut self, measure: Measure, spent: u64, allowed: u64, scene: Scene) {
         let (peak, known) = (Peak { spent, allowed, seed: 0 }, &mut self.peaks[measure as usize]);
         if peak.is_above(&known.0) {

@@ -517,7 +517,8 @@ impl World {
                 // The process ends for the first one, of which others in that turn may follow.
                 Fact::Fatal(_) if fatal.is_some() => {}
                 Fact::Fatal(_) if is_outdated => fatal = Some(Remedy::Upgrade),
-                Fact::Recovered { .. } => {
+                Fact::Recovered { replayed_bytes, .. } => {
+                    self.meter.count_replay(*replayed_bytes);
                     node.knows_the_time = true;
                     node.audit_trimmed_state()?;
                 }
