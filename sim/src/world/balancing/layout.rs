@@ -18,7 +18,7 @@ pub(super) struct Machine {
     /// The size of its disk, if the broker is told it.
     pub disk: Option<u64>,
     pub used: u64,
-    /// The bytes that running moves have yet to copy to it.
+    /// The bytes that running and queued moves have yet to copy to it.
     pub incoming: u64,
     pub is_voter: bool,
     /// By an operator.

@@ -34,14 +34,14 @@ impl World {
         }
         let Some((place, name)) = objects::name_of(key) else { return Ok(()) };
         let Some((topic, start, local_start)) = self.starts_of(place) else { return Ok(()) };
-        let local_start = self.start_after_clearing(node, place).unwrap_or(local_start);
+        let cleared = self.start_after_clearing(node, place).unwrap_or(u64::MAX);
         let mut copied = 0..0;
         for batch in objects::batches(object) {
             let last = batch.next_offset() as u64 - 1;
             if last < name.base.0 || last >= local_start || copied.contains(&last) {
                 continue;
             }
-            if last < start && self.may_be_deleted(&topic, &batch) {
+            if (last < start || last >= cleared) && self.may_be_deleted(&topic, &batch) {
                 continue;
             }
             if let Some(offsets) = self.other_copy(key, place, last) {
