@@ -6,7 +6,8 @@ use crate::GroupSeq;
 use crate::disk::{BLOCK_BYTES, Block};
 use crate::journal::block::{self, Found, Head};
 use crate::journal::frame::Frame;
-use crate::journal::{Finding, JournalError};
+use crate::journal::group::ECHO_MAX;
+use crate::journal::{Finding, JournalConfig, JournalError};
 
 /// A journal whose groups have so many blocks, all in its first file.
 fn groups(blocks: &[usize]) -> Rig {
@@ -80,6 +81,32 @@ fn a_cut_group_does_not_return_when_its_replacement_is_lost() {
         assert_eq!((log.0, from.0, to.0), (3, 0, 5));
         assert_eq!(image.groups[1].frames, second.groups[&GroupSeq(2)]);
     }
+}
+
+/// The same, with more frames in the lost group than an echo can name.
+#[test]
+fn a_cut_group_does_not_return_when_the_echo_of_its_replacement_is_incomplete() {
+    let config = || JournalConfig {
+        bytes: 64 * BLOCK_BYTES as u64,
+        file_bytes: 16 * BLOCK_BYTES as u64,
+        first_file_bytes: 16 * BLOCK_BYTES as u64,
+        group_bytes_max: 8 * BLOCK_BYTES as u64,
+        ..small()
+    };
+    let mut first = Rig::new(config());
+    first.group([append(1, 0, 0, 13_000), append(2, 0, 0, 100)]);
+    let mut torn = first.platter;
+    clear(&mut torn, 1);
+    let image = recovered(&torn, GroupSeq(1)).expect("one group is in flight");
+    let mut second = Rig::boot(config(), torn.clone(), &image);
+    second.group((0..=ECHO_MAX as u64).map(|n| append(3 + n, 0, 0, 61)));
+    second.group([append(3, 1, 1, 100)]);
+    (1..=4).for_each(|at| copy(&torn, &mut second.platter, at));
+
+    let image = recovered(&second.platter, GroupSeq(1)).expect("one group is lost");
+    let is_mark = |frame: &Frame| matches!(frame, Frame::FaultyMark { log, .. } if log.0 >= 3);
+    let frames = &image.groups[0].frames;
+    assert!(frames.len() == ECHO_MAX && frames.iter().all(is_mark), "{frames:?}");
 }
 
 #[test]
