@@ -143,18 +143,25 @@ struct Suspect {
     /// Payload of all its blocks, believed or not.
     payload: Bytes,
     footer: Option<Footer>,
+    /// Whether the payload and footer are those of a cut group. Only their echo is then right.
+    is_remnant: bool,
 }
 
 impl Suspect {
     /// Whether it is what is left of a cut group, and the disk has lost the group of the same size
     /// that replaced it. Its footer is valid then, but for other frames.
-    fn is_remnant(&self, next: &Suspect) -> bool {
+    fn is_contradicted_by(&self, next: &Suspect) -> bool {
         let is_whole = matches!(self.damage, Damage { old: 0, torn: 0, rotten: 0, .. });
         let footers = self.footer.as_ref().zip(next.footer.as_ref());
         footers.filter(|(own, next)| !is_whole && next.lap > own.lap).is_some_and(|(own, next)| {
             let named = next.echo();
             named != Echo::default() && named != Echo::of(own.entries())
         })
+    }
+
+    /// The footer that describes its frames.
+    fn own_footer(&self) -> Option<&Footer> {
+        self.footer.as_ref().filter(|_| !self.is_remnant)
     }
 }
 
@@ -277,9 +284,7 @@ impl<'a> Recovery<'a> {
             last = Some(c);
         }
         for i in 1..suspects.len() {
-            if suspects[i - 1].is_remnant(&suspects[i]) {
-                (suspects[i - 1].payload, suspects[i - 1].footer) = (Bytes::new(), None);
-            }
+            suspects[i - 1].is_remnant = suspects[i - 1].is_contradicted_by(&suspects[i]);
         }
         Ok(suspects)
     }
@@ -287,7 +292,14 @@ impl<'a> Recovery<'a> {
     fn suspect(&self, seq: GroupSeq, at: Option<Candidate>) -> Result<Suspect, JournalError> {
         let Some(c) = at else {
             let (damage, payload) = (Damage::default(), Bytes::new());
-            return Ok(Suspect { seq, candidate: None, damage, payload, footer: None });
+            return Ok(Suspect {
+                seq,
+                candidate: None,
+                damage,
+                payload,
+                footer: None,
+                is_remnant: false,
+            });
         };
         let damage = self.survey.damage(&c);
         let payload = self.survey.payload(&c);
@@ -302,7 +314,7 @@ impl<'a> Recovery<'a> {
             let what = "claims to have been synced before it was written".into();
             return Err(JournalError::Inconsistent { at: self.place_of(&c), what });
         }
-        Ok(Suspect { seq, candidate: at, damage, payload, footer })
+        Ok(Suspect { seq, candidate: at, damage, payload, footer, is_remnant: false })
     }
 
     /// Says what becomes of each; whether one was cut.
@@ -345,7 +357,7 @@ impl<'a> Recovery<'a> {
             }
         }
         let last = suspects.iter().rfind(|s| s.seq < self.image.next_seq);
-        if let Some(footer) = last.and_then(|s| s.footer.as_ref()) {
+        if let Some(footer) = last.and_then(Suspect::own_footer) {
             self.image.echo = Echo::of(footer.entries());
         }
         Ok(cut.is_some())
@@ -364,7 +376,8 @@ impl<'a> Recovery<'a> {
 
     fn keep_faulty(&mut self, s: &Suspect, next: Option<&Suspect>) {
         let echo = next.and_then(|n| n.footer.as_ref()).map(Footer::echo);
-        let saved = salvage::salvage(&s.payload, s.footer.as_ref(), echo.as_ref());
+        let payload = if s.is_remnant { &Bytes::new() } else { &s.payload };
+        let saved = salvage::salvage(payload, s.own_footer(), echo.as_ref());
         let lsn = s.candidate.as_ref().map_or(self.image.next_lsn, |c| c.lsn);
         let at = s.candidate.as_ref().map(|c| (self.survey.number(c), c.at));
         let (seq, damage) = (s.seq, s.damage);
