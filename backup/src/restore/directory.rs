@@ -116,16 +116,17 @@ fn find_tiered_aborts(host: &dyn Host, section: &Section, manifest: &Manifest, l
         if file.first < start {
             let bytes = host.disk().read(&log.path.join(format!("{}.txnindex", file.segment)));
             let filed = bytes.ok().and_then(|bytes| file.read(&bytes));
-            // The manifest knows them too, but only at its end.
+            // The manifest may know them too, but only at its end.
             if filed.is_none() && manifest.end == start {
-                return log.set_tiered_aborts(manifest);
+                log.set_tiered_aborts(manifest);
             }
             let filed = filed.into_iter().flatten();
             spanning.extend(filed.filter(|one| one.first < start && start <= one.marker));
         }
         list.lose(file.segment);
     }
-    log.tiered_aborts = spanning.iter().map(|one| (one.producer_id, one.first.0)).collect();
+    log.tiered_aborts.retain(|(id, _)| spanning.iter().all(|one| one.producer_id != *id));
+    log.tiered_aborts.extend(spanning.iter().map(|one| (one.producer_id, one.first.0)));
 }
 
 /// The leader epochs of a log, with their start offsets.
