@@ -262,7 +262,9 @@ pub(super) fn hide_loss(pair: &mut Pair) -> bool {
     let (cleaned, high_watermark) =
         (partition.cleaned, partition.high_watermark(now.saturating_sub(150 * MS)));
     let is_lost = |stored: &Stored| {
-        let mut records = stored.batch.records(1 << 20).expect("a batch opens").flatten();
+        let records = stored.batch.records(1 << 20).expect("a batch opens").flatten();
+        // A lost tombstone looks like an expired one.
+        let mut records = records.filter(|one| one.value.is_some());
         (cleaned..high_watermark).contains(&stored.batch.base_offset())
             && records.any(|one| one.key.unwrap_or_default().starts_with(b"unique"))
     };
