@@ -112,7 +112,7 @@ impl World {
             }
             tap.fetches.on_exchange(self, &exchange)?;
             state.queues.on_exchange(self, &mut tap.shares, &exchange);
-            state.groups.on_exchange(self.now, &exchange)?;
+            state.groups.on_exchange(self, &exchange)?;
             state.logs.on_exchange(&exchange);
             if let Some(client) = client {
                 state.clients.on_response(client, request);
