@@ -14,7 +14,7 @@ use sordini_raft::consensus::{ReplicaId, Span};
 
 /// A connection for records is congested when its heartbeat takes more ticks than this.
 const CONGESTED_TICKS: u16 = 8;
-/// Appends that wait for room, each of up to 1 MiB.
+/// Appends that wait for room, each of up to 1 MiB, beside that of the metadata log.
 const DEFERRED_MAX: usize = 8;
 /// How many ticks they wait. A leader takes about as long to repeat one.
 const DEFERRED_TICKS: u8 = 10;
@@ -53,9 +53,15 @@ impl Congestion {
 
     /// Keeps an Append until the journal has capacity.
     pub(super) fn defer(&mut self, inbound: Inbound) {
-        if self.deferred.len() < DEFERRED_MAX {
+        let has_slot = inbound.log == LogId::METADATA || self.deferred.contains_key(&inbound.log);
+        if has_slot || self.deferred.len() < DEFERRED_MAX {
             self.deferred.insert(inbound.log, (inbound, 0));
         }
+    }
+
+    /// Drops the Append of a lost leader, which its replica would follow again.
+    pub(super) fn forget(&mut self, log: LogId) {
+        self.deferred.remove(&log);
     }
 
     /// Forgets links that have recovered, and the Appends that have waited too long.
