@@ -330,7 +330,7 @@ impl Node {
     /// End of a turn: completes what has become ready, replicates, and closes the commit batch.
     pub fn flush(&mut self, ctx: &mut TurnContext<'_>) {
         while let Some(inbound) = self.replicas.congestion.next_deferred(&self.replicas.store) {
-            self.receive(ctx, inbound);
+            self.deliver(ctx, inbound);
         }
         self.flush_tiering(ctx);
         self.flush_mirrors(ctx);

@@ -236,11 +236,17 @@ impl Node {
 
     /// Routes a message of another replica.
     pub(super) fn receive(&mut self, ctx: &mut TurnContext<'_>, inbound: Inbound) {
-        let (node, log, awaited) = (inbound.from, inbound.log, self.maintenance.pending_request());
         let (Lent { tiering, replicas, .. }, cx) = self.lend(ctx);
         if tiering.ignores(replicas, &cx, &inbound) {
             return; // the sender repeats it
         }
+        self.deliver(ctx, inbound);
+    }
+
+    /// Hands a message to its replica. A deferred one has passed tiering's guard on arrival, and
+    /// must not count there as recent contact.
+    pub(super) fn deliver(&mut self, ctx: &mut TurnContext<'_>, inbound: Inbound) {
+        let (node, log, awaited) = (inbound.from, inbound.log, self.maintenance.pending_request());
         match self.replicas.on_message(
             &self.local,
             &mut self.peers,

@@ -14,8 +14,10 @@ use sordini_raft::consensus::{ReplicaId, Span};
 
 /// A connection for records is congested when its heartbeat takes more ticks than this.
 const CONGESTED_TICKS: u16 = 8;
-/// Appends that wait for room, each of up to 1 MiB.
+/// Appends that wait for room, each of up to 1 MiB, beside that of the metadata log.
 const DEFERRED_MAX: usize = 8;
+/// How many ticks they wait. A leader takes about as long to repeat one.
+const DEFERRED_TICKS: u8 = 10;
 
 /// What this node remembers of congested links and of its own full journal.
 #[derive(Clone, Debug, Default)]
@@ -23,7 +25,8 @@ pub(crate) struct Congestion {
     /// The first offset of the last Append (false) or repair response (true) on a congested link,
     /// and the tick in which it left.
     queued: BTreeMap<(LogId, ReplicaId, bool), (u64, u64)>,
-    deferred: BTreeMap<LogId, Inbound>,
+    /// Each with the ticks that it has waited.
+    deferred: BTreeMap<LogId, (Inbound, u8)>,
 }
 
 impl Congestion {
@@ -48,22 +51,31 @@ impl Congestion {
         false
     }
 
-    /// Keeps an Append until the journal has capacity, at most until the next tick.
+    /// Keeps an Append until the journal has capacity.
     pub(super) fn defer(&mut self, inbound: Inbound) {
-        if self.deferred.len() < DEFERRED_MAX {
-            self.deferred.insert(inbound.log, inbound);
+        let has_slot = inbound.log == LogId::METADATA || self.deferred.contains_key(&inbound.log);
+        if has_slot || self.deferred.len() < DEFERRED_MAX {
+            self.deferred.insert(inbound.log, (inbound, 0));
         }
     }
 
-    /// Forgets links that have recovered, and the Appends that still wait.
+    /// Drops the Append of a lost leader, which its replica would follow again.
+    pub(super) fn forget(&mut self, log: LogId) {
+        self.deferred.remove(&log);
+    }
+
+    /// Forgets links that have recovered, and the Appends that have waited too long.
     pub fn tick(&mut self, peers: &Peers) {
         self.queued.retain(|(_, to, _), _| peers.records_delay(to.node) > CONGESTED_TICKS);
-        self.deferred.clear();
+        self.deferred.retain(|_, (_, ticks)| {
+            *ticks += 1;
+            *ticks < DEFERRED_TICKS
+        });
     }
 
     /// Takes a deferred Append, if the journal has capacity again.
     pub fn next_deferred(&mut self, store: &Store) -> Option<Inbound> {
         let first = self.deferred.first_entry()?;
-        (store.storage.room() == Room::Free).then(|| first.remove())
+        (store.storage.room() == Room::Free).then(|| first.remove().0)
     }
 }

@@ -20,7 +20,7 @@ use sordini_log::{LogId, Now, Offset, Read, Room, Storage};
 use sordini_marks::Mark;
 use sordini_mutant::mutant;
 use sordini_raft::NodeId;
-use sordini_raft::consensus::{Append, Body, Effect, Holding, Message, ReplicaId, Span};
+use sordini_raft::consensus::{Append, Body, Cause, Effect, Holding, Message, ReplicaId, Span};
 use sordini_wire::batch::{self, Batch};
 
 /// Bytes of batches that are sent to a follower at a time.
@@ -427,6 +427,9 @@ impl Replicas {
     /// Steps a replica. False if this node has none of that log.
     #[must_use]
     pub(crate) fn step(&mut self, Step { log, cause }: Step) -> bool {
+        if matches!(cause, Cause::LeaderLost) {
+            self.congestion.forget(log);
+        }
         let partition = self.partitions.get_mut(&log);
         partition.map(|partition| partition.step(cause, &mut self.store.storage)).is_some()
     }
