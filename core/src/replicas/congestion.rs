@@ -10,6 +10,7 @@ use super::store::Store;
 use crate::peers::Peers;
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Room};
+use sordini_raft::NodeId;
 use sordini_raft::consensus::{ReplicaId, Span};
 
 /// A connection for records is congested when its heartbeat takes more ticks than this.
@@ -40,7 +41,7 @@ impl Congestion {
         (span, is_repair): (Span, bool),
     ) -> bool {
         let delay = peers.records_delay(to.node);
-        if delay <= CONGESTED_TICKS {
+        if !is_congested(peers, to.node, is_repair) {
             return false;
         }
         let is_same = |(from, at): &(u64, u64)| *from == span.from && now - at < delay.into();
@@ -66,7 +67,7 @@ impl Congestion {
 
     /// Forgets links that have recovered, and the Appends that have waited too long.
     pub fn tick(&mut self, peers: &Peers) {
-        self.queued.retain(|(_, to, _), _| peers.records_delay(to.node) > CONGESTED_TICKS);
+        self.queued.retain(|(_, to, is_repair), _| is_congested(peers, to.node, *is_repair));
         self.deferred.retain(|_, (_, ticks)| {
             *ticks += 1;
             *ticks < DEFERRED_TICKS
@@ -78,4 +79,10 @@ impl Congestion {
         let first = self.deferred.first_entry()?;
         (store.storage.room() == Room::Free).then(|| first.remove().0)
     }
+}
+
+/// A repair is requested at every tick and its responses pass the send queue, so for them a full
+/// socket buffer counts too.
+fn is_congested(peers: &Peers, node: NodeId, is_repair: bool) -> bool {
+    peers.records_delay(node) > CONGESTED_TICKS || is_repair && peers.unsent_record_bytes(node) > 0
 }
