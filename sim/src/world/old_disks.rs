@@ -149,7 +149,7 @@ impl World {
         disk.restore(self.nodes[owner as usize].platter.clone(), strike);
         let is_damaged = !disk.is_sound();
         let mut shard = shard(&self.scenario, id, &self.ledger, [0; 32]);
-        let now = Now { mono: Mono(0), wall: Wall(self.wall_ms()), disk_free: disk.free() };
+        let mut now = Now { mono: Mono(0), wall: Wall(self.wall_ms()), disk_free: disk.free() };
         let writes = |op: &&DiskOp| {
             op.kind.lane() != Lane::Reads && !matches!(op.kind, OpKind::SyncDir { .. })
         };
@@ -169,7 +169,14 @@ impl World {
                 return Err(format!("writes to it ({:?})", op.done));
             }
             disk.submit(&mut out.disk, false);
-            event = Event::Disk(disk.step(0).ok_or("neither starts nor refuses")?);
+            event = match disk.step(0) {
+                Some(done) => Event::Disk(done),
+                None => {
+                    let retry = shard.node().storage().deadline();
+                    now.mono = retry.ok_or("neither starts nor refuses")?;
+                    Event::Tick
+                }
+            };
         }
     }
 }

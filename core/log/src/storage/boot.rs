@@ -46,7 +46,7 @@ use crate::id::{GroupSeq, LogDir};
 use crate::io_errors::{Purpose, Verdict, verdict};
 use crate::journal::{Finding, Journal, JournalConfig, JournalError, JournalImage, recover};
 use crate::names::NAME_MAX;
-use crate::time::Now;
+use crate::time::{Mono, Now};
 use bytes::Bytes;
 use smallvec::SmallVec;
 use sordini_btree::{BTreeMap, BTreeSet};
@@ -104,6 +104,9 @@ struct Reading {
     withheld: BTreeMap<(u32, u32), String>,
     /// How many blocks the last retry asked for.
     retried: usize,
+    /// How many of [`BACKOFF_MS`] are used, and when the current one ends.
+    backoffs: usize,
+    retry_at: Option<Mono>,
 }
 
 /// What recovery made of checkpoint and journal.
@@ -146,6 +149,9 @@ const END_LOST: &str = "the last commit batch of the journal is corrupt and may 
 /// Journal files with more blocks than this are not read block by block: ours are far smaller.
 const BLOCKS_MAX: u64 = 1 << 20;
 
+/// The waits after retries that recover no block.
+const BACKOFF_MS: [u64; 3] = [100, 300, 600];
+
 impl Boot {
     /// Looks what there is.
     pub fn start(out: &mut Vec<DiskOp>) -> Boot {
@@ -163,6 +169,21 @@ impl Boot {
     pub fn recovered(&self) -> Option<&super::Recovered> {
         let Stage::Naming { restored, .. } = &self.stage else { return None };
         Some(&restored.as_ref()?.rebuilt.recovered)
+    }
+
+    /// When failed reads are retried.
+    pub fn deadline(&self) -> Option<Mono> {
+        let Stage::Reading(reading) = &self.stage else { return None };
+        reading.retry_at
+    }
+
+    /// Retries the failed reads if that is due.
+    pub fn tick(&mut self, now: Mono, out: &mut Vec<DiskOp>) {
+        if let Stage::Reading(reading) = &mut self.stage
+            && reading.retry_at.take_if(|at| *at <= now).is_some()
+        {
+            reading.read_withheld(out);
+        }
     }
 
     /// A step was done. One that was to make something ([`BootStep::Made`]) did not fail.
@@ -199,7 +220,7 @@ impl Boot {
                 if let Some(why) = journal_withheld(&reading.withheld, &reading.blocks) {
                     return Err(why);
                 }
-                if reading.retry(lent.out) {
+                if reading.retry(lent.now.mono, lent.out) {
                     return Ok(None);
                 }
                 let reading = std::mem::take(&mut **reading);
@@ -396,7 +417,9 @@ impl Reading {
             }
             (step, Err(e)) => {
                 let why = e.to_string();
-                lent.notes.push(Note::Warning(why.clone()));
+                if self.retried == 0 {
+                    lent.notes.push(Note::Warning(why.clone()));
+                }
                 match step {
                     BootStep::ReadBlock { file, block } => {
                         self.withheld.insert((file, block), why);
@@ -425,16 +448,25 @@ impl Reading {
         Ok(())
     }
 
-    /// Reads the failed blocks again, until an attempt recovers none: an error may be transient,
-    /// and what recovery gives up stays lost. Returns whether there are reads to wait for.
-    fn retry(&mut self, out: &mut Vec<DiskOp>) -> bool {
-        if self.withheld.len() == self.retried {
+    /// Retries the failed blocks, at once while that recovers some and then with backoff: an error
+    /// may be transient, and what recovery gives up stays lost. Returns whether a retry is pending.
+    fn retry(&mut self, now: Mono, out: &mut Vec<DiskOp>) -> bool {
+        if self.withheld.is_empty() {
             return false;
         }
+        if self.withheld.len() != self.retried {
+            self.read_withheld(out);
+            return true;
+        }
+        self.retry_at = BACKOFF_MS.get(self.backoffs).map(|ms| now.after_ms(*ms));
+        self.backoffs += 1;
+        self.retry_at.is_some()
+    }
+
+    fn read_withheld(&mut self, out: &mut Vec<DiskOp>) {
         self.retried = self.withheld.len();
         self.left = self.retried as u32;
         out.extend(std::mem::take(&mut self.withheld).into_keys().map(read_block));
-        self.left > 0
     }
 
     /// What was read of the journal, by file. A block that could not be read is full of ones, which

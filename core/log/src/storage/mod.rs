@@ -213,6 +213,9 @@ impl Storage {
 
     /// The deadline came, or nothing did.
     pub fn tick(&mut self, now: Now, out: &mut Vec<DiskOp>, notes: &mut Vec<Note>) {
+        if let Stage::Booting(boot) = &mut self.stage {
+            boot.tick(now.mono, out);
+        }
         if !self.has_journal() {
             return;
         }
@@ -234,6 +237,9 @@ impl Storage {
 
     /// When [`Storage::tick`] is wanted if nothing else happens.
     pub fn deadline(&self) -> Option<Mono> {
+        if let Stage::Booting(boot) = &self.stage {
+            return boot.deadline();
+        }
         if !self.has_journal() {
             return None;
         }

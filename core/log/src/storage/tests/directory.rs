@@ -325,10 +325,14 @@ fn a_transient_read_error_in_the_journal_loses_nothing() {
         (disk.unreadable, disk.heals_after) = (unreadable, heals_after);
         Rig::booted(disk)
     };
-    // The read of the whole file fails, and then that of the block.
-    let mut healed = boot(Some(2));
-    assert!(healed.storage.faulty(LogId(1)).is_empty());
-    assert_eq!(healed.read_all(LogId(1)), expected(0, end, 100));
+    // The read of the whole file fails, then that of the block, and then its retries.
+    let began = boot(Some(1)).now.mono;
+    for (failures, waited_ms) in [(2, 0), (3, 100), (5, 1000)] {
+        let mut healed = boot(Some(failures));
+        assert_eq!(healed.now.mono, began.after_ms(waited_ms));
+        assert!(healed.storage.faulty(LogId(1)).is_empty());
+        assert_eq!(healed.read_all(LogId(1)), expected(0, end, 100));
+    }
     assert!(!boot(None).storage.faulty(LogId(1)).is_empty(), "a bad sector costs its records");
 }
 

@@ -114,9 +114,18 @@ impl Rig {
     pub fn booted(disk: Mem) -> Rig {
         let mut rig = Rig::on(disk);
         rig.boot();
-        rig.run();
+        rig.run_recovery();
         assert!(rig.recovered().is_some(), "{:?}", rig.notes);
         rig
+    }
+
+    /// Runs until recovery has ended, waiting for its retries.
+    pub fn run_recovery(&mut self) {
+        self.run();
+        while self.recovered().is_none() && self.fatal().is_none() {
+            self.now.mono = self.storage.deadline().expect("recovery waits for a retry");
+            self.wait(0);
+        }
     }
 
     pub fn boot(&mut self) {
