@@ -61,6 +61,17 @@ pub(super) fn fenced_epoch(kind: &str, sent: i32, known: i32) -> Refused {
     Refused::new(Refusal::MemberEpoch, why)
 }
 
+/// The epoch after which a loaded group must continue, if corruption has destroyed the newest record
+/// of its epoch or target epoch. A member would miss a second assignment with the epoch that it has.
+pub(super) fn last_lost_epoch(
+    group: i32,
+    target: i32,
+    members: impl Iterator<Item = i32>,
+) -> Option<i32> {
+    let reached = members.fold(target, i32::max);
+    (reached > group || reached == group && target < group).then_some(reached)
+}
+
 pub(super) fn full(members_max: usize) -> Refused {
     Refused::new(Refusal::Full, format!("The group has reached its {members_max} members."))
 }

@@ -82,6 +82,7 @@ impl Consumers {
             group.live.expect(draft, &id, mutant!(G07, ms, 0));
             group.owe_revocation(draft, &id);
         }
+        group.skip_lost_epochs(draft);
         group
     }
 

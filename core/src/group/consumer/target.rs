@@ -32,9 +32,22 @@ impl Consumers {
 
     /// The group has changed: what its members hold is not what they are to hold any more.
     pub(super) fn begin_epoch(&mut self, draft: &mut Draft<'_, '_>) {
+        self.begin_epoch_after(draft, draft.saved.consumer.epoch());
+    }
+
+    /// Begins an epoch after those whose records were lost.
+    pub(super) fn skip_lost_epochs(&mut self, draft: &mut Draft<'_, '_>) {
+        let saved = &draft.saved.consumer;
+        let members = saved.held.values().map(|held| held.epoch);
+        if let Some(last) = rules::last_lost_epoch(saved.epoch(), saved.target_epoch(), members) {
+            self.begin_epoch_after(draft, last);
+        }
+    }
+
+    fn begin_epoch_after(&mut self, draft: &mut Draft<'_, '_>, last: i32) {
         let saved = &draft.saved.consumer;
         // As with Kafka, 1 is the epoch of a group that nobody wants anything of.
-        let epoch = saved.epoch().max(1).saturating_add(1);
+        let epoch = last.max(1).saturating_add(1);
         let metadata_hash = topics_hash(saved, draft.turn.topics);
         let group = ConsumerGroupMetadataValue { epoch, metadata_hash, ..Default::default() };
         put(draft, Change::Epoch(Some(group)));

@@ -269,6 +269,35 @@ fn after_a_restart_members_go_on() {
 }
 
 #[test]
+fn epochs_whose_records_were_lost_are_not_used_again() {
+    for (loses_epoch, loses_target_epoch) in [(true, true), (true, false), (false, true)] {
+        let mut rig = rig();
+        let (mut one, mut two, mut three) = (consumer("one"), consumer("two"), consumer("three"));
+        one.joins(&mut rig, &["orders"]).unwrap();
+        let first = one.epoch;
+        two.joins(&mut rig, &["orders"]).unwrap();
+        settle(&mut rig, &mut [&mut one, &mut two]);
+        let reached = one.epoch;
+        rig.log.retain(|record| {
+            match GroupChange::read(record.key.clone(), record.value.clone()) {
+                Some((_, GroupChange::Consumer(Change::Epoch(Some(group))))) => {
+                    !loses_epoch || group.epoch == first
+                }
+                Some((_, GroupChange::Consumer(Change::TargetEpoch(Some(target))))) => {
+                    !loses_target_epoch || target.assignment_epoch == first
+                }
+                _ => true,
+            }
+        });
+        rig.restart();
+        three.joins(&mut rig, &["orders"]).unwrap();
+        settle(&mut rig, &mut [&mut one, &mut two, &mut three]);
+        assert!(three.epoch > reached && three.count() == 1);
+        assert_eq!((one.epoch, two.epoch), (three.epoch, three.epoch));
+    }
+}
+
+#[test]
 fn members_whose_group_was_lost_join_anew() {
     let mut rig = rig();
     let mut one = consumer("one");

@@ -65,6 +65,11 @@ impl StreamsGroup {
             group.extend_session(draft, &id);
             group.time_revocation(draft, &id);
         }
+        let saved = &draft.saved.streams;
+        let members = saved.current.values().map(|current| current.member_epoch);
+        if let Some(last) = rules::last_lost_epoch(saved.epoch(), saved.target_epoch(), members) {
+            group.begin_epoch_after(draft, last);
+        }
         group
     }
 
@@ -157,7 +162,11 @@ impl StreamsGroup {
     }
 
     fn begin_epoch(&mut self, draft: &mut Draft<'_, '_>) {
-        let epoch = draft.saved.streams.epoch().max(1).saturating_add(1);
+        self.begin_epoch_after(draft, draft.saved.streams.epoch());
+    }
+
+    fn begin_epoch_after(&self, draft: &mut Draft<'_, '_>, last: i32) {
+        let epoch = last.max(1).saturating_add(1);
         put(draft, Change::Group(Some(Stored::new(&self.epoch_record(draft, epoch)))));
     }
 

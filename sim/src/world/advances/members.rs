@@ -93,8 +93,6 @@ struct Group {
     left_at: Option<(Nanos, i32)>,
     /// The highest generation in a JoinGroup response.
     generation: i32,
-    /// A single node loads a group around corrupt records, so members can be ahead of its epoch.
-    may_have_lost_epoch: bool,
     changes: u64,
 }
 
@@ -257,8 +255,6 @@ impl Groups {
         let beat = Beat::of_consumer(exchange).or_else(|| Beat::of_share(exchange));
         if let Some(beat) = beat.or_else(|| Beat::of_streams(exchange)) {
             let group = self.all.entry(beat.group.clone()).or_default();
-            group.may_have_lost_epoch =
-                !world.scenario.cluster && world.ledger.groups.is_name_damaged(&beat.group);
             return group.on_beat(beat, exchange.request, now);
         }
         if let Some((q, r)) = exchange.bodies::<JoinGroupRequest, JoinGroupResponse>() {
@@ -346,8 +342,7 @@ impl Group {
         let sent = request.at;
         let is_success = beat.code == 0 && beat.sent_epoch >= 0;
         // A deposed coordinator knows nothing of the epochs of the next.
-        let may_overtake = is_success && !self.may_have_lost_epoch;
-        for other in self.members.values_mut().filter(|m| may_overtake && m.node == request.node) {
+        for other in self.members.values_mut().filter(|m| is_success && m.node == request.node) {
             if other.overtaken_at.is_none() && other.changed_at < sent && other.epoch < beat.epoch {
                 (other.overtaken_at, other.beats) = (Some(now), Tries::default());
             }
