@@ -31,6 +31,8 @@ type Verdict = Result<Option<Action>, (&'static str, String)>;
 struct Defect {
     what: String,
     goal: Goal,
+    /// None for a disk.
+    partition: Option<String>,
     /// The nodes by which a blocked goal can name it.
     nodes: Vec<NodeId>,
     /// A replica that is down or hangs does not merely lag.
@@ -39,7 +41,10 @@ struct Defect {
 
 impl Defect {
     fn is_named_by(&self, blocked: &Blocked) -> bool {
-        blocked.goal <= self.goal
+        // A move without a quorum keeps its goal, and holds up every other goal of its partition.
+        let is_own = |name: &String| blocked.count > 1 || blocked.partition == *name;
+        let holds_up = blocked.obstacle == Obstacle::NoQuorum && self.partition.iter().any(is_own);
+        (blocked.goal <= self.goal || holds_up)
             && blocked.node.is_none_or(|node| self.nodes.contains(&NodeId(node)))
             && (!self.is_dead || blocked.obstacle != Obstacle::Lagging)
     }
@@ -248,6 +253,7 @@ impl World {
             defects.push(Defect {
                 what: format!("{} has {lack}", self.partition_name(log)),
                 goal: Goal::Replication,
+                partition: Some(self.partition_name(log)),
                 nodes: replicas.iter().chain(partition.target.iter()).copied().collect(),
                 is_dead: dead.is_some(),
             });
@@ -274,6 +280,7 @@ impl World {
             (percent > limit && !own.is_empty()).then(|| Defect {
                 what: format!("node {} is {percent} % full", node.id),
                 goal: Goal::DiskSpace,
+                partition: None,
                 nodes: added.chain(broken).chain([id]).collect(),
                 is_dead: false,
             })
