@@ -202,6 +202,34 @@ fn a_group_changes_its_type() {
 }
 
 #[test]
+fn a_streams_group_continues_after_epochs_whose_records_were_lost() {
+    use crate::group::streams::saved::Change::{Group, TargetEpoch};
+    let mut rig = rig();
+    let epochs = |rig: &Rig| {
+        let saved = &rig.groups.committed(&GROUP).expect("it has members").streams;
+        (saved.epoch(), saved.current.values().map(|current| current.member_epoch).max())
+    };
+    take(&mut rig, Streams("a", 0));
+    rig.wait(5000);
+    let intact = rig.log.len();
+    take(&mut rig, Streams("b", 0));
+    let (reached, newest) = epochs(&rig);
+    assert_eq!(newest, Some(reached));
+    rig.restart();
+    assert_eq!(epochs(&rig).0, reached, "an intact group keeps its epoch");
+
+    let is_epoch = |record: &mut Record| {
+        let change = Change::read(record.key.clone(), record.value.clone());
+        matches!(change, Some((_, Change::Streams(Group(_) | TargetEpoch(_)))))
+    };
+    assert_eq!(rig.log.extract_if(intact.., is_epoch).count(), 2);
+    for _ in 0..2 {
+        rig.restart();
+        assert_eq!(epochs(&rig), (reached + 1, newest));
+    }
+}
+
+#[test]
 fn random_histories_load() {
     let mut steps = vec![Classic, Classic, Step::Commit, DeleteOffset, Delete, Expire, Restart];
     steps.extend([TimeOut; 5]);
