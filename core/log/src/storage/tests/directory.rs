@@ -20,7 +20,7 @@ fn young() -> Mem {
 fn refusal(disk: &Mem) -> Option<String> {
     let mut rig = Rig::on(disk.clone());
     rig.boot();
-    rig.run();
+    rig.run_recovery();
     assert!(rig.fatal().is_some() != rig.recovered().is_some(), "{:?}", rig.notes);
     rig.fatal().map(String::from)
 }
