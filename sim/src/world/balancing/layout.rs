@@ -6,7 +6,7 @@ use crate::heap::SECOND;
 use crate::scenario::rack;
 use crate::world::World;
 use sordini_btree::{BTreeMap, BTreeSet};
-use sordini_core::metadata::{Metadata, NodeId, Resource, Topic};
+use sordini_core::metadata::{Metadata, NodeId, Partition, Resource, Topic};
 use sordini_log::LogId;
 
 /// A registered node.
@@ -18,7 +18,8 @@ pub(super) struct Machine {
     /// The size of its disk, if the broker is told it.
     pub disk: Option<u64>,
     pub used: u64,
-    /// The bytes that running and queued moves have yet to copy to it.
+    /// The bytes that running and queued moves have yet to copy to it, and those that its replicas
+    /// lack while they have no leader.
     pub incoming: u64,
     pub is_voter: bool,
     /// By an operator.
@@ -140,7 +141,11 @@ impl World {
             let configs = metadata.configs(&Resource::broker(Some(*node)));
             let troubled = marks.filter(|marks| marks.trouble.is_some());
             let all = metadata.topics().flat_map(|topic| &topic.partitions);
-            let incoming = all.filter(|one| one.added().any(|to| to == *node)).map(|one| {
+            let awaits = |one: &&Partition| {
+                one.added().any(|to| to == *node)
+                    || one.replicas.contains(node) && self.leader(one.log).is_none()
+            };
+            let incoming = all.filter(awaits).map(|one| {
                 let copied = self.nodes[id as usize].bytes_of(one.log);
                 timeline.size(one.log, self.now).saturating_sub(copied)
             });
