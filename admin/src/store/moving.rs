@@ -15,6 +15,8 @@ use sordini_client::{Cluster, check_code};
 use sordini_core::base::store_status::{
     ChunkRange, KEEPS_RECORDS, StoreCommand, StoreReply, StoreState,
 };
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::list_offsets::ListOffsetsPartitionResponse;
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,7 +68,7 @@ pub fn run(args: &MoveArgs) -> Result<()> {
         session.say("the cluster already owns the store in the controller's configuration\n")?;
         return session.finish(json!({ "needed": false }), Ok(false), "");
     };
-    let starts = session.cluster.with_retries(session.timeout, |c| local_starts(c, &missing))?;
+    let starts = local_starts(&mut session, &missing)?;
     let ranges = missing;
     let missing = Vec::from_iter(ranges.iter().map(|range| place(range.clone(), &starts)));
     let lost: u64 = missing.iter().map(|one| one.resume - one.range.from).sum();
@@ -92,8 +94,7 @@ pub fn run(args: &MoveArgs) -> Result<()> {
         let action = if lost == 0 { String::new() } else { format!(" and give up {lost_text}") };
         // A new leader's disk may begin later.
         let is_unchanged = || {
-            let now =
-                session.cluster.with_retries(session.timeout, |c| local_starts(c, &ranges))?;
+            let now = local_starts(&mut session, &ranges)?;
             Ok(missing.iter().all(|one| place(one.range.clone(), &now).resume <= one.resume))
         };
         if !args.confirm.to_shown(&format!("claim this store{action}"), is_unchanged)? {
@@ -121,10 +122,38 @@ pub(super) fn warn_of_other_copies(survey: &StoreSurvey) {
 }
 
 /// A leader that does not own its store deletes no segment, so these do not advance meanwhile.
-pub(super) fn local_starts(cluster: &mut Cluster, missing: &[ChunkRange]) -> Result<Starts> {
+///
+/// A leader that does not serve until the timeout counts as none: its majority may need a follower
+/// that waits for this command.
+pub(super) fn local_starts(session: &mut Session, missing: &[ChunkRange]) -> Result<Starts> {
+    let mut of_serving_leaders = None;
+    let outcome = session.cluster.with_retries(session.timeout, |cluster| {
+        of_serving_leaders = None;
+        let (mut starts, mut unserved) = (Starts::new(), Ok(()));
+        for ((topic, index), found) in list_local_starts(cluster, missing)? {
+            let action = || format!("find the local start of {topic}-{index}");
+            let checked = check_code(found.error_code, None, action);
+            if ErrorCode(found.error_code) == ErrorCode::NOT_LEADER_OR_FOLLOWER {
+                unserved = checked;
+                continue;
+            }
+            checked?;
+            let start = u64::try_from(found.offset).ok();
+            starts.extend(start.map(|start| ((topic.to_string(), index), start)));
+        }
+        of_serving_leaders = Some(starts);
+        unserved
+    });
+    of_serving_leaders.ok_or_else(|| outcome.expect_err("a success leaves the starts"))
+}
+
+fn list_local_starts(
+    cluster: &mut Cluster,
+    missing: &[ChunkRange],
+) -> Result<BTreeMap<(Str, i32), ListOffsetsPartitionResponse>> {
     let places: BTreeSet<(&str, i32)> = missing.iter().map(|r| (&*r.topic, r.partition)).collect();
     let names: BTreeSet<Str> = places.iter().map(|(topic, _)| Str::from(*topic)).collect();
-    let (mut wanted, mut starts) = (Vec::new(), Starts::new());
+    let mut wanted = Vec::new();
     for topic in cluster.metadata(Some(names.into_iter().collect()), false)?.topics {
         let name = topic.name.unwrap_or_default();
         check_code(topic.error_code, None, || format!("describe topic {name}"))?;
@@ -134,12 +163,7 @@ pub(super) fn local_starts(cluster: &mut Cluster, missing: &[ChunkRange]) -> Res
             }
         }
     }
-    for ((topic, index), found) in offsets::list_all(cluster, wanted, EARLIEST_LOCAL)? {
-        check_code(found.error_code, None, || format!("find the local start of {topic}-{index}"))?;
-        let start = u64::try_from(found.offset).ok();
-        starts.extend(start.map(|start| ((topic.to_string(), index), start)));
-    }
-    Ok(starts)
+    offsets::list_all(cluster, wanted, EARLIEST_LOCAL)
 }
 
 fn place(range: ChunkRange, starts: &Starts) -> Missing {

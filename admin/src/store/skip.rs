@@ -67,7 +67,7 @@ pub fn run(args: &SkipArgs) -> Result<()> {
     });
     let is_lost = loss.is_some();
     let ranges = std::slice::from_ref(&range);
-    let starts = session.cluster.with_retries(session.timeout, |c| local_starts(c, ranges))?;
+    let starts = local_starts(&mut session, ranges)?;
     let is_local = starts.values().any(|start| *start <= range.from);
     let what =
         format!("offsets {} to {} of {}-{partition}", range.from, range.to - 1, visible(topic));
