@@ -132,10 +132,22 @@ impl View<'_> {
             if let (Obstacle::NoLeader, Some(place), Some(node)) = (*obstacle, place, *node) {
                 one.detail += &self.pair_remedy(place, node).unwrap_or_default();
             }
+            if let (Obstacle::Lagging | Obstacle::Stalled, Some(place)) = (*obstacle, place)
+                && let Some(leader) = self.leader_awaiting_chunks(place)
+                && Some(leader) != *node
+            {
+                one.detail += &text::leader_awaits_chunks(leader);
+            }
             all.push(one);
         }
         all.sort_by_key(|one| (one.goal, one.obstacle));
         all
+    }
+
+    /// Such a leader ignores the followers that have offloaded the records.
+    fn leader_awaiting_chunks(&self, place: PartitionId) -> Option<NodeId> {
+        let (leader, _) = self.replicas.leader_of(self.metadata.partition_at(place)?.log)?;
+        self.replicas.health.awaiting_chunks.contains(&leader).then_some(leader)
     }
 
     fn node_marks(&self, node: NodeId, verdict: &Verdict) -> Vec<NodeMark> {

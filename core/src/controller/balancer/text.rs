@@ -67,6 +67,14 @@ pub(super) fn copy_awaits_chunks(node: NodeId) -> String {
     )
 }
 
+/// The same for the leader of a replica that lags. It follows the text about that replica.
+pub(super) fn leader_awaits_chunks(leader: NodeId) -> String {
+    format!(
+        ". The cause may be its leader, node {}, which {KEEPS_RECORDS}: see `sordini store status`",
+        leader.0
+    )
+}
+
 /// The same for a repair that finds no node.
 pub(super) fn closed_for_chunks(node: NodeId) -> String {
     format!(
