@@ -35,24 +35,40 @@ impl World {
         })
     }
 
-    /// No segment lies wholly below the log start offset, unless it is the active one.
-    pub(super) fn audit_trimmed_segments(&self) -> Result<(), Failure> {
-        for node in self.nodes.iter().filter(|node| node.listening && self.has_ample_disks()) {
+    /// No segment stays wholly below the log start offset, unless it is the active one. An idle
+    /// node still trims its metadata log, so a deletion may be in progress.
+    pub(super) fn audit_trimmed_segments(&mut self) -> Result<(), Failure> {
+        if !self.has_ample_disks() || self.untrimmed_segment().is_none() {
+            return Ok(());
+        }
+        self.in_fork(|fork| {
+            let end = fork.now + SECOND;
+            while let Some(what) = fork.untrimmed_segment() {
+                if fork.now >= end {
+                    return Err(Failure::new(RECLAIMED, what));
+                }
+                fork.pause(10 * MS)?;
+            }
+            Ok(())
+        })
+    }
+
+    fn untrimmed_segment(&self) -> Option<String> {
+        for node in self.nodes.iter().filter(|node| node.listening) {
             let storage = node.shard.node().storage();
             for (log, partition) in node.shard.node().partitions() {
                 let (name, index, start) = (&partition.name, partition.index, storage.start(*log));
                 if let [first, _, ..] = storage.segments(*log)
                     && first.next <= start
                 {
-                    let what = format!(
-                        "node {}: {name}-{index} starts at {start}, and has {first:?}",
-                        node.id
-                    );
-                    return Err(Failure::new(RECLAIMED, what));
+                    let id = node.id;
+                    return Some(format!(
+                        "node {id}: {name}-{index} starts at {start}, and has {first:?}"
+                    ));
                 }
             }
         }
-        Ok(())
+        None
     }
 
     /// Every transaction ends, also one whose coordinator has lost its records.
