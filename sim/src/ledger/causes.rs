@@ -24,6 +24,8 @@ pub struct Causes {
     pub flipped: BTreeSet<(u32, i32)>,
     /// When a process last ended, or a leadership began or ended.
     pub failover_at: Nanos,
+    /// The nodes that are shutting down. They end the joins that wait, before their process ends.
+    pub stopping: BTreeSet<u32>,
     /// When a node last replaced segments by compacted ones.
     pub compacted_at: Option<Nanos>,
     /// Whether a disk was destroyed, or swapped for an older copy.

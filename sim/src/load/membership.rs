@@ -198,7 +198,8 @@ impl Membership {
         other: impl FnOnce(&mut ClientContext<'_>) -> Option<&'static str>,
     ) -> Result<(), Failure> {
         let (groups, failover_at) = (&ctx.ledger.groups, ctx.ledger.causes.failover_at);
-        let may_forget = self.has_lost || failover_at >= self.joined || groups.may_restart(group);
+        let is_failover = failover_at >= self.joined || !ctx.ledger.causes.stopping.is_empty();
+        let may_forget = self.has_lost || is_failover || groups.may_restart(group);
         let cause = if ctx.now >= self.safe_until(ctx, timeout_ms) {
             Some("eviction after a session or rebalance timeout")
         } else if self.has_left {

@@ -67,6 +67,7 @@ impl World {
         node.disturbed_until = node.disturbed_until.max(Some(self.now));
         self.upsets += 1;
         self.ledger.causes.failover_at = self.now;
+        self.ledger.causes.stopping.remove(&id);
         self.forget_stands(id);
         self.tell_as(Kind::Down, Actor::Node(id), || match power {
             true => "power loss".to_owned(),
@@ -127,6 +128,7 @@ impl World {
             return None;
         }
         node.stopping = true;
+        self.ledger.causes.stopping.insert(id);
         let life = node.life;
         self.deliver(id, Event::Shutdown);
         Some(life)
