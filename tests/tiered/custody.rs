@@ -131,9 +131,8 @@ fn a_secured_cluster_moves_to_an_emptied_store_with_a_node_down() {
     let ok = |words: &str| cluster.ok(1, words, "");
     await_states(ok, &["empty", "empty", "down"]);
     assert!(!ok("store status").contains("a restore would lose"));
-    until("the partition has a leader", || {
-        text(&cluster.run(1, "store move --yes", "").stderr).contains("20 offsets would be lost")
-    });
+    // The command waits for the election, or it would give up the local records too.
+    assert_fails(cluster.run(1, "store move --yes", ""), "20 offsets would be lost");
     assert_fails(cluster.run(1, "store move --accept-data-loss", ""), "add --yes");
     assert_fails(cluster.run(1, "store move --dry-run", ""), "node 3 does not respond. It may");
     assert!(files(store.path()).is_empty());

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 pub const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A wait or a listing is mentioned after so long.
-const SILENCE: Duration = Duration::from_secs(2);
+pub const SILENCE: Duration = Duration::from_secs(2);
 
 /// The connection of a command, and its output.
 pub struct Session {

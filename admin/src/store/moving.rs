@@ -1,10 +1,10 @@
 //! `sordini store move`: claims the store that the nodes now have.
 
-use super::job::{POLL_INTERVAL, Session};
+use super::job::{POLL_INTERVAL, SILENCE, Session};
 use super::survey::{self, StoreSurvey};
 use crate::confirm::Confirm;
 use crate::connect::BrokerArg;
-use crate::output::{count, table, warn};
+use crate::output::{count, table, visible, warn};
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use serde_json::{Value, json};
@@ -16,7 +16,6 @@ use sordini_core::base::store_status::{
     ChunkRange, KEEPS_RECORDS, StoreCommand, StoreReply, StoreState,
 };
 use sordini_wire::error::ErrorCode;
-use sordini_wire::message::list_offsets::ListOffsetsPartitionResponse;
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,6 +50,8 @@ pub struct MoveArgs {
 
 /// The first offset on each leader's disk.
 pub(super) type Starts = BTreeMap<(String, i32), u64>;
+/// Topics and partitions.
+type Places = BTreeSet<(String, i32)>;
 
 /// Chunks that the store lacks.
 struct Missing {
@@ -123,47 +124,60 @@ pub(super) fn warn_of_other_copies(survey: &StoreSurvey) {
 
 /// A leader that does not own its store deletes no segment, so these do not advance meanwhile.
 ///
-/// A leader that does not serve until the timeout counts as none: its majority may need a follower
-/// that waits for this command.
+/// A partition counts as leaderless only if no leader serves it in the second half of the timeout,
+/// so that an election costs no records. That is no error: its majority may need a follower that
+/// waits for this command.
 pub(super) fn local_starts(session: &mut Session, missing: &[ChunkRange]) -> Result<Starts> {
-    let mut of_serving_leaders = None;
+    let places: Places = missing.iter().map(|r| (r.topic.clone(), r.partition)).collect();
+    let unserved = |starts: &Starts| {
+        let (topic, index) = places.iter().find(|place| !starts.contains_key(place))?;
+        Some(format!("{}-{index}", visible(topic)))
+    };
+    let (began, mut has_spoken) = (Instant::now(), false);
+    // With the time since which no request has failed and no partition has lost its leader.
+    let mut latest: Option<(Starts, Instant)> = None;
     let outcome = session.cluster.with_retries(session.timeout, |cluster| {
-        of_serving_leaders = None;
-        let (mut starts, mut unserved) = (Starts::new(), Ok(()));
-        for ((topic, index), found) in list_local_starts(cluster, missing)? {
-            let action = || format!("find the local start of {topic}-{index}");
-            let checked = check_code(found.error_code, None, action);
-            if ErrorCode(found.error_code) == ErrorCode::NOT_LEADER_OR_FOLLOWER {
-                unserved = checked;
-                continue;
-            }
-            checked?;
-            let start = u64::try_from(found.offset).ok();
-            starts.extend(start.map(|start| ((topic.to_string(), index), start)));
+        let previous = latest.take();
+        let starts = list_local_starts(cluster, &places)?;
+        let steady = previous.filter(|(old, _)| old.keys().all(|place| starts.contains_key(place)));
+        let name = unserved(&starts);
+        latest = Some((starts, steady.map_or_else(Instant::now, |(_, since)| since)));
+        let Some(name) = name else { return Ok(()) };
+        if !has_spoken && began.elapsed() > SILENCE {
+            eprintln!("sordini: no leader serves {name}; waiting (--timeout)");
+            has_spoken = true;
         }
-        of_serving_leaders = Some(starts);
-        unserved
+        check_code(ErrorCode::LEADER_NOT_AVAILABLE.0, None, || format!("find the start of {name}"))
     });
-    of_serving_leaders.ok_or_else(|| outcome.expect_err("a success leaves the starts"))
+    let (starts, since) = latest.ok_or_else(|| outcome.expect_err("a success leaves starts"))?;
+    if let Some(name) = unserved(&starts).filter(|_| since.elapsed() < session.timeout / 2) {
+        bail!("no leader serves {name} while leaders are changing. Nothing was changed; try again");
+    }
+    Ok(starts)
 }
 
-fn list_local_starts(
-    cluster: &mut Cluster,
-    missing: &[ChunkRange],
-) -> Result<BTreeMap<(Str, i32), ListOffsetsPartitionResponse>> {
-    let places: BTreeSet<(&str, i32)> = missing.iter().map(|r| (&*r.topic, r.partition)).collect();
-    let names: BTreeSet<Str> = places.iter().map(|(topic, _)| Str::from(*topic)).collect();
-    let mut wanted = Vec::new();
+/// Omits the partitions that no leader serves.
+fn list_local_starts(cluster: &mut Cluster, places: &Places) -> Result<Starts> {
+    let names: BTreeSet<Str> = places.iter().map(|(topic, _)| Str::from(&**topic)).collect();
+    let (mut wanted, mut starts) = (Vec::new(), Starts::new());
     for topic in cluster.metadata(Some(names.into_iter().collect()), false)?.topics {
         let name = topic.name.unwrap_or_default();
         check_code(topic.error_code, None, || format!("describe topic {name}"))?;
         for partition in topic.partitions.iter().filter(|partition| partition.leader_id >= 0) {
-            if places.contains(&(&*name, partition.partition_index)) {
+            if places.contains(&(name.to_string(), partition.partition_index)) {
                 wanted.push((partition.leader_id, name.clone(), partition.partition_index));
             }
         }
     }
-    offsets::list_all(cluster, wanted, EARLIEST_LOCAL)
+    for ((topic, index), found) in offsets::list_all(cluster, wanted, EARLIEST_LOCAL)? {
+        if ErrorCode(found.error_code) == ErrorCode::NOT_LEADER_OR_FOLLOWER {
+            continue;
+        }
+        check_code(found.error_code, None, || format!("find the local start of {topic}-{index}"))?;
+        let start = u64::try_from(found.offset).ok();
+        starts.extend(start.map(|start| ((topic.to_string(), index), start)));
+    }
+    Ok(starts)
 }
 
 fn place(range: ChunkRange, starts: &Starts) -> Missing {

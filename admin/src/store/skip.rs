@@ -57,6 +57,7 @@ pub fn run(args: &SkipArgs) -> Result<()> {
     let StoreReply::Chunk { key, range } = reply else {
         bail!("expected a chunk from the controller, got {reply:?}");
     };
+    let starts = local_starts(&mut session, std::slice::from_ref(&range))?;
     let survey = session.cluster.with_retries(session.timeout, survey::take)?;
     let found = findings(&survey);
     let loss = find_loss(&found, &key);
@@ -66,8 +67,6 @@ pub fn run(args: &SkipArgs) -> Result<()> {
             && range.from < one.to
     });
     let is_lost = loss.is_some();
-    let ranges = std::slice::from_ref(&range);
-    let starts = local_starts(&mut session, ranges)?;
     let is_local = starts.values().any(|start| *start <= range.from);
     let what =
         format!("offsets {} to {} of {}-{partition}", range.from, range.to - 1, visible(topic));

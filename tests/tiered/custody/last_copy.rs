@@ -268,10 +268,16 @@ fn a_skip_does_not_take_a_missing_leader_for_one_without_the_records() {
     fs::remove_file(&chunks(store.path())[0]).expect("removed");
     until("the skip is refused for that", || {
         let out =
-            cluster.run(leader % 3 + 1, "store skip history --offset 0 --yes --timeout 2", "");
+            cluster.run(leader % 3 + 1, "store skip history --offset 0 --yes --timeout 3", "");
         assert!(!out.status.success(), "{}", text(&out.stdout));
         let said = text(&out.stderr);
-        said.contains("the partition has no leader") && said.contains("does not respond. It may")
+        [
+            "no leader serves history-0; waiting",
+            "the partition has no leader",
+            "not respond. It may",
+        ]
+        .iter()
+        .all(|words| said.contains(words))
     });
 }
 
