@@ -119,18 +119,28 @@ async fn serve(mut stream: tokio::net::TcpStream) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
+    use std::time::{Duration, Instant};
 
-    fn drive_for(ms: u64, in_flight: usize, rate: Option<f64>) -> Drive {
-        let length = Duration::from_millis(ms);
-        Drive { in_flight, rate, warm_up: Duration::ZERO, length, stretch: None }
+    /// Repeats a load with twice the length until it has 100 responses, so that a busy machine
+    /// fails no test. Also returns how long that run took, from start to end.
+    fn load(
+        connections: usize,
+        bytes: usize,
+        in_flight: usize,
+        rate: Option<f64>,
+    ) -> (Outcome, Duration) {
+        let run = |doublings: u32| {
+            let (length, began) = (Duration::from_millis(60 << doublings), Instant::now());
+            let how = Drive { in_flight, rate, warm_up: Duration::ZERO, length, stretch: None };
+            (exchange(connections, bytes, how).unwrap(), began.elapsed())
+        };
+        (0..9).map(run).find(|(outcome, _)| outcome.requests >= 100).expect("too few responses")
     }
 
     #[test]
     fn every_request_is_answered_once_whatever_its_size() {
         for (connections, bytes) in [(1, 100), (8, 4096), (2, 300_000)] {
-            let outcome = exchange(connections, bytes, drive_for(50, 3, None)).unwrap();
-            assert!(outcome.requests > 10, "{connections} of {bytes}: {}", outcome.requests);
+            let (outcome, _) = load(connections, bytes, 3, None);
             assert_eq!(outcome.worth.records, outcome.requests);
             assert_eq!(outcome.latency.len(), outcome.requests);
         }
@@ -138,8 +148,10 @@ mod tests {
 
     #[test]
     fn an_open_loop_keeps_its_rate() {
-        let outcome = exchange(4, 100, drive_for(300, 1, Some(2000.0))).unwrap();
-        let rate = outcome.rate();
-        assert!((1500.0..2500.0).contains(&rate), "{rate} requests a second, 2000 were asked for");
+        let (outcome, whole) = load(4, 100, 1, Some(2000.0));
+        let due = |within: Duration| (within.as_secs_f64() * 2000.0) as u64;
+        let (sent, timed) = (outcome.total_requests, outcome.latency.len());
+        assert!(sent <= due(whole) + 1, "{sent} requests in {whole:?}");
+        assert!(timed >= due(outcome.took), "{timed} latencies for {:?}", outcome.took);
     }
 }
