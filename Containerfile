@@ -1,6 +1,6 @@
 # The image: `podman build -t sordini .` or `docker build -f Containerfile -t sordini .`
 # package/release.py makes a context for built binaries from the last stage.
-FROM docker.io/library/rust:1.95-slim AS build
+FROM docker.io/library/rust:1.100-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends make
 WORKDIR /sordini
 COPY . .

@@ -7,7 +7,9 @@
 
 #![allow(unsafe_code)]
 
-use libmimalloc_sys::{mi_collect, mi_is_in_heap_region, mi_option_set_default, mi_option_t};
+use libmimalloc_sys::{
+    mi_any_heap_contains, mi_collect, mi_option_purge_delay, mi_option_set_default,
+};
 use mimalloc::MiMalloc;
 use rustix::time::{ClockId, clock_gettime};
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -40,8 +42,6 @@ static IS_COMPACT: AtomicI16 = AtomicI16::new(0);
 
 /// A smaller budget cannot afford mimalloc's pages for each thread and size, of about 10 MiB.
 const MIMALLOC_BUDGET_BYTES_MIN: u64 = 64 << 20;
-/// `mi_option_purge_delay`, which the binding does not name.
-const PURGE_DELAY: mi_option_t = 15;
 const BUSY_PURGE_MS: c_long = 60_000;
 const INTERVAL: Duration = Duration::from_secs(2);
 /// A process that used less CPU in an interval is idle.
@@ -110,7 +110,7 @@ fn is_compact() -> bool {
 #[inline]
 fn is_from_system(pointer: *mut u8) -> bool {
     // SAFETY: it accepts any address.
-    is_compact() && !unsafe { mi_is_in_heap_region(pointer.cast()) }
+    is_compact() && !unsafe { mi_any_heap_contains(pointer.cast()) }
 }
 
 /// Undoes what the process does first: it disables huge pages, since mimalloc's first ones would
@@ -124,14 +124,14 @@ pub fn restore_huge_pages() {
 #[cfg(feature = "sim")]
 pub fn keep_freed_memory() {
     // SAFETY: options are not synchronized, and no other thread exists yet.
-    unsafe { mi_option_set_default(PURGE_DELAY, BUSY_PURGE_MS) };
+    unsafe { mi_option_set_default(mi_option_purge_delay, BUSY_PURGE_MS) };
 }
 
 /// Keeps freed memory while the process is busy and within its budget, and releases it otherwise.
 /// Must be called before any other thread is started.
 pub fn release_when_idle() -> io::Result<()> {
     // SAFETY: options are not synchronized, and no other thread exists yet.
-    unsafe { mi_option_set_default(PURGE_DELAY, BUSY_PURGE_MS) };
+    unsafe { mi_option_set_default(mi_option_purge_delay, BUSY_PURGE_MS) };
     let has_huge_pages = os::allows_huge_pages();
     os::allow_huge_pages(false);
     thread::Builder::new().name("allocator".into()).spawn(move || watch(has_huge_pages)).map(drop)
@@ -199,12 +199,9 @@ fn cpu_time() -> Duration {
 
 #[cfg(all(target_os = "linux", not(sordini_portable)))]
 mod os {
-    use libmimalloc_sys::mi_option_is_enabled;
+    use libmimalloc_sys::{mi_option_allow_thp, mi_option_is_enabled};
     use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled};
     use std::sync::atomic::{AtomicBool, Ordering};
-
-    /// `mi_option_allow_thp`, which the binding does not name.
-    const ALLOW_THP: super::mi_option_t = 43;
 
     static WERE_ALLOWED: AtomicBool = AtomicBool::new(false);
 
@@ -221,7 +218,7 @@ mod os {
     /// False if the operator has turned them off, as with `MIMALLOC_ALLOW_THP=0`.
     pub fn allows_huge_pages() -> bool {
         // SAFETY: it only reads an option that mimalloc's constructor has set.
-        WERE_ALLOWED.load(Ordering::Relaxed) && unsafe { mi_option_is_enabled(ALLOW_THP) }
+        WERE_ALLOWED.load(Ordering::Relaxed) && unsafe { mi_option_is_enabled(mi_option_allow_thp) }
     }
 
     pub fn allow_huge_pages(is_allowed: bool) {
@@ -232,12 +229,6 @@ mod os {
         let sizes = std::fs::read_to_string("/proc/self/statm").ok()?;
         let pages: u64 = sizes.split(' ').nth(1)?.parse().ok()?;
         Some(pages * rustix::param::page_size() as u64)
-    }
-
-    #[test]
-    fn the_option_is_the_one_for_huge_pages() {
-        // SAFETY: no test sets an option. Its neighbors have other defaults.
-        assert_eq!(unsafe { libmimalloc_sys::mi_option_get(ALLOW_THP) }, 1);
     }
 }
 
@@ -282,13 +273,4 @@ mod system {
     }
 
     pub fn trim() {}
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn the_option_is_the_purge_delay() {
-        // SAFETY: no test sets an option.
-        assert_eq!(unsafe { libmimalloc_sys::mi_option_get(super::PURGE_DELAY) }, 1000);
-    }
 }

@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 150
     # The tests need Debian, root, mounts, namespaces, and IPv6 on loopback.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --privileged --shm-size 2g --sysctl net.ipv6.conf.all.disable_ipv6=0
     steps:
       - uses: actions/checkout@v5

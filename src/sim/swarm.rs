@@ -134,7 +134,7 @@ impl Workers<'_> {
                         && end.is_none_or(|end| Instant::now() < end)
                     {
                         let take = |seed| (seed < self.seeds.to).then(|| seed + 1);
-                        let taken = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
+                        let taken = next.try_update(Ordering::Relaxed, Ordering::Relaxed, take);
                         let Ok(seed) = taken else { break };
                         let drawn = catch_unwind(AssertUnwindSafe(|| scenario(seed)));
                         let drawn = drawn.unwrap_or_else(|panic| {

@@ -33,7 +33,7 @@ impl Hold {
     pub fn renew(&self, host: &dyn Host, (name, port): &(String, u16)) {
         let now = elapsed_ms(host);
         let next = |due| (due <= now).then_some(now + RENEW_MS);
-        if self.due_ms.fetch_update(Relaxed, Relaxed, next).is_ok() {
+        if self.due_ms.try_update(Relaxed, Relaxed, next).is_ok() {
             // It outlasts several failed renewals.
             _ = host.connect(name, *port).and_then(|mut open| open.fetch(&self.request));
         }

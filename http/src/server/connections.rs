@@ -88,7 +88,7 @@ impl Port {
 
     /// Serves connections until the future is dropped.
     pub async fn accept(self: Arc<Port>, listener: TcpListener, router: Router) {
-        for number in 0.. {
+        for number in 0..=u64::MAX {
             let Ok((stream, address)) = listener.accept().await else {
                 sleep(BACKOFF).await;
                 continue;

@@ -17,7 +17,7 @@ fn span(bytes: &mut Bytes) -> Option<Span> {
 }
 
 fn put_ack(out: &mut BytesMut, ack: Ack) {
-    out.put_u64(ack.held.map_or(u64::MAX, |held| held));
+    out.put_u64(ack.held.unwrap_or(u64::MAX));
     out.put_u64(ack.version);
     out.put_u64(ack.floor);
 }
