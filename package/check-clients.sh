@@ -87,7 +87,7 @@ check_go() {
     cd project
     go mod init orders
     go mod edit -require=sordini@v0.0.0 -replace="sordini=$root/clients/go"
-    go get github.com/twmb/franz-go/pkg/kgo@v1.22.3
+    go get github.com/twmb/franz-go/pkg/kgo@v1.22.6
     "$root/tests/clients/first_example.sh" go --explore
 }
 

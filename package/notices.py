@@ -5,8 +5,6 @@ The result is committed, because packages are made without cargo. It names no ve
 updates of dependencies leave it unchanged.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

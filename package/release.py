@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Packages built binaries, one per platform, without cargo. See docs/internals/releasing.md."""
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import shutil

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Copies the version in Cargo.toml to the files that cannot derive it."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

@@ -31,6 +31,8 @@ jobs:
       MACOSX_DEPLOYMENT_TARGET: "11.0"
     steps:
       - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with: {python-version: "3.15"}
       - name: Check the tag
         if: github.ref_type == 'tag'
         run: |
@@ -61,7 +63,9 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-java@v5
-        with: {distribution: temurin, java-version: "17"}
+        with: {distribution: temurin, java-version: "25"}
+      - uses: actions/setup-python@v6
+        with: {python-version: "3.15"}
       - uses: actions/download-artifact@v5
         with: {pattern: binary-*, path: binaries}
       - run: SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) package/release.py binaries/*/sordini
@@ -79,11 +83,11 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-java@v5
-        with: {distribution: temurin, java-version: "17"}
+        with: {distribution: temurin, java-version: "25"}
       - uses: actions/setup-node@v5
-        with: {node-version: "20"}
+        with: {node-version: "26"}
       - uses: actions/setup-python@v6
-        with: {python-version: "3.10"}
+        with: {python-version: "3.15"}
       - uses: actions/download-artifact@v5
         with: {name: packages, path: target/packages}
       - run: package/check.sh

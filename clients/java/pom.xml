@@ -16,8 +16,8 @@
     <sordini.binary.dir>${project.basedir}/../../target/release</sordini.binary.dir>
     <!-- The binary's platform, as a JVM there names it. -->
     <sordini.platform>${os.name}-${os.arch}</sordini.platform>
-    <spring.version>7.1.0</spring.version>
-    <maven.compiler.release>17</maven.compiler.release>
+    <spring.version>7.1.1</spring.version>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- tests/interop/java.rs runs src/test, with the binary that it has built. -->
     <maven.test.skip>true</maven.test.skip>
@@ -77,7 +77,7 @@
     <plugins>
       <plugin>
         <artifactId>maven-enforcer-plugin</artifactId>
-        <version>3.7.0</version>
+        <version>3.8.0</version>
         <executions>
           <execution>
             <goals><goal>enforce</goal></goals>
@@ -107,7 +107,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.6</version>
+        <version>3.7.0</version>
       </plugin>
       <plugin>
         <artifactId>maven-jar-plugin</artifactId>

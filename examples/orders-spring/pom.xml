@@ -7,11 +7,11 @@
   <version>1</version>
 
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <maven.compiler.parameters>true</maven.compiler.parameters>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- Spring Boot 4 brings JUnit 6. -->
-    <boot.version>4.2.0</boot.version>
+    <boot.version>4.2.1</boot.version>
     <kafka.group>org.springframework.boot</kafka.group>
     <kafka.artifact>spring-boot-starter-kafka</kafka.artifact>
   </properties>
@@ -64,7 +64,6 @@
 
   <build>
     <directory>target/${boot.version}</directory>
-    <!-- The defaults of Maven 3.8 know neither Java 17 nor JUnit 5. -->
     <plugins>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
@@ -72,7 +71,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.6</version>
+        <version>3.7.0</version>
       </plugin>
     </plugins>
   </build>

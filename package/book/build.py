@@ -5,8 +5,6 @@ The table of contents follows docs/README.md. Files keep their places in the rep
 relative links work in both.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,1 +1,1 @@
-"""The package formats of release.py. They use only the standard library of Python 3.9."""
+"""The package formats of release.py. They use only the standard library."""

@@ -1,7 +1,5 @@
 """Writes tar and zip files whose bytes depend only on their entries and on SOURCE_DATE_EPOCH."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import os

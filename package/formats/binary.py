@@ -1,7 +1,5 @@
 """Reads a binary's platform, and what it needs at run time, from its ELF or Mach-O headers."""
 
-from __future__ import annotations
-
 import re
 import struct
 from dataclasses import dataclass
@@ -41,7 +39,7 @@ class Binary:
                 binary = read_macho(path, data)
             else:
                 raise ValueError
-        except (LookupError, ValueError, struct.error):
+        except LookupError, ValueError, struct.error:
             raise ReleaseError(
                 f"{path}: expected a complete Linux or macOS binary for either x86-64 or arm64"
             ) from None

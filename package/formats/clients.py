@@ -1,7 +1,5 @@
 """The test broker's packages: a wheel for each platform, and one npm package and jar for all."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json
@@ -12,7 +10,7 @@ from pathlib import Path
 
 from .archive import File, Files, below, copy, program, tar_gz, tree, zip_of
 from .binary import Binary, ReleaseError
-from .source import LICENSE, NOTICES, ROOT, VERSION, Release, toml_value
+from .source import LICENSE, NOTICES, ROOT, VERSION, Release, toml
 
 # process.platform and process.arch
 NODE_NAMES = {"linux": "linux", "macos": "darwin", "x86_64": "x64", "aarch64": "arm64"}
@@ -54,18 +52,19 @@ def record_line(name: str, content: bytes) -> str:
 
 
 def make_wheels(release: Release) -> list[Path]:
-    project, package = "clients/python/pyproject.toml", ROOT / "clients/python/sordini"
+    project = toml("clients/python/pyproject.toml")["project"]
+    package = ROOT / "clients/python/sordini"
     version = VERSION.replace("-", "")
     info, plugin = f"sordini-{version}.dist-info", "sordini.pytest_plugin"
     metadata = lines(
         "Metadata-Version: 2.4",
         "Name: sordini",
         f"Version: {version}",
-        f"Summary: {toml_value(project, 'description')}",
-        f"Requires-Python: {toml_value(project, 'requires-python')}",
-        f"License-Expression: {toml_value(project, 'license')}",
-        *(f"License-File: {name}" for name in toml_value(project, "license-files")),
-        *(f"Classifier: {one}" for one in toml_value(project, "classifiers")),
+        f"Summary: {project['description']}",
+        f"Requires-Python: {project['requires-python']}",
+        f"License-Expression: {project['license']}",
+        *(f"License-File: {name}" for name in project["license-files"]),
+        *(f"Classifier: {one}" for one in project["classifiers"]),
     )
     made = []
     for binary in release.binaries:
@@ -119,7 +118,7 @@ def make_jar(release: Release) -> list[Path]:
     shutil.copy(ROOT / "package/THIRD-PARTY-NOTICES", checkout / "package")
     command = ["mvn", "-q", "-B", "-f", "clients/java/pom.xml", "-Denforcer.skip", "package"]
     if subprocess.run(command, cwd=checkout).returncode != 0:
-        raise ReleaseError("Maven failed; it needs a JDK 17 or newer")
+        raise ReleaseError("Maven failed; it needs a JDK 25 or newer")
     built = checkout / "target/java" / name
     if not built.exists():
         raise ReleaseError(f"clients/java/pom.xml is not at {VERSION}; run package/version.py")

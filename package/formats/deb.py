@@ -1,7 +1,5 @@
 """A Debian package for each Linux platform, with the systemd service."""
 
-from __future__ import annotations
-
 import hashlib
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A build context for the container image, with the Linux binaries in place of the sources."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,11 +1,8 @@
 """What all formats are made from: the checkout, the binaries, and the pages that one generates."""
 
-from __future__ import annotations
-
-import json
 import platform
-import re
 import subprocess
+import tomllib
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -17,15 +14,11 @@ from .binary import Binary, ReleaseError
 ROOT = Path(__file__).resolve().parents[2]
 
 
-def toml_value(file: str, key: str) -> Any:  # noqa: ANN401
-    """The first value of a key, which must fit on its line. Python 3.9 has no TOML parser."""
-    found = re.search(rf"^{re.escape(key)} = (.+)$", (ROOT / file).read_text(), re.MULTILINE)
-    if not found:
-        raise ReleaseError(f"{file}: expected a line `{key} = VALUE`")
-    return json.loads(found[1])
+def toml(file: str) -> dict[str, Any]:
+    return tomllib.loads((ROOT / file).read_text("utf-8"))
 
 
-VERSION: str = toml_value("Cargo.toml", "version")
+VERSION: str = toml("Cargo.toml")["workspace"]["package"]["version"]
 LICENSE = copy(ROOT / "LICENSE")
 NOTICES = {"THIRD-PARTY-NOTICES": copy(ROOT / "package/THIRD-PARTY-NOTICES")}
 

@@ -1,7 +1,5 @@
 """A tarball for each platform, laid out like /usr/local."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from .archive import below, copy, program, tar_gz

@@ -20,7 +20,7 @@ class Search:
     failure: Run | None = None
 
     @staticmethod
-    def begin(mutant: int, baseline: list[Run]) -> "Search":
+    def begin(mutant: int, baseline: list[Run]) -> Search:
         """Cheap seeds tend to come first. The very cheapest alone would all be alike."""
         left = [run for run in baseline if mutant in run.generated and not run.check]
         left.sort(

@@ -78,7 +78,7 @@ class Cluster:
         self.brokers = ",".join(self.listen.values())
         self.processes = Processes(self.dir)
 
-    def __enter__(self) -> "Cluster":
+    def __enter__(self) -> Cluster:
         peers = ",".join(f"{node}@{reserve_address()}" for node in self.listen)
         self.dir.mkdir(exist_ok=True)
         env = {**os.environ, "SORDINI_COMMAND_CONFIG": str(properties("admin"))}

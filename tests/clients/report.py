@@ -40,7 +40,7 @@ class Member:
         if CLIENT == "kafka-python":
             self.consumer.topics()  # before the first join: see kafka_python_basic.py
 
-    def read(self, count: int) -> "Member":
+    def read(self, count: int) -> Member:
         while count:
             if CLIENT == "kafka-python":
                 count -= sum(map(len, self.consumer.poll(1000, max_records=count).values()))

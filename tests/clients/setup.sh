@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the third-party clients of the interop tests, pinned, in target/clients or the directory
-# named. Missing programs, such as Java, Go and Chromium, come from apt, which needs root.
+# named. It needs Python 3.15, Java 25, Node.js 26 and Go 1.27, which are newer than Debian's. Other
+# missing programs, such as Chromium, come from apt, which needs root.
 # SeaweedFS, the S3 server, needs micromamba or WEED.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -13,13 +14,12 @@ from_system() { # COMMAND PACKAGE
     { apt-get update -qq && apt-get install -y -qq --no-install-recommends "$2"; } > "$dir/$2.log" 2>&1 ||
         { echo "$1 is missing and could not be installed (see $dir/$2.log): install the package $2" >&2; exit 1; }
 }
+for program in python3 javac node npm go; do
+    command -v $program > /dev/null || { echo "$program is missing: install its latest release" >&2; exit 1; }
+done
 from_system kcat kcat
-from_system node nodejs
-from_system npm npm
 from_system chromium chromium
-from_system javac default-jdk-headless
 from_system mvn maven
-from_system go golang-go
 from_system curl curl
 "$here/seaweedfs.sh" install > /dev/null
 "$here/venv.sh" "$dir/venv" "$here/requirements.txt"
@@ -38,9 +38,8 @@ from_npm() { # DIRECTORY PACKAGE VERSION
         --save-exact "$2@$3" >&2
     touch "$dir/$1/installed-$3"
 }
-# Azurite 3.37 and oidc-provider 9 need Node.js 22.
-from_npm azurite azurite 3.35.0
-from_npm oidc oidc-provider 8.8.1
+from_npm azurite azurite 3.38.0
+from_npm oidc oidc-provider 9.17.0
 if ! cmp -s "$here/java/pom.xml" "$dir/java/installed.xml"; then
     echo "installing Kafka's own client into $dir/java" >&2
     mvn -q -B -f "$here/java/pom.xml" dependency:copy-dependencies -DoutputDirectory="$dir/java" >&2

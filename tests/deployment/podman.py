@@ -22,7 +22,7 @@ class Container:
     def log(self) -> str:
         return self.machine.output(f"podman logs {self.name} 2>&1")
 
-    def start(self, message: str = READY) -> "Container":
+    def start(self, message: str = READY) -> Container:
         """Starts it, and waits until it logs the message once more."""
         before = self.log().count(message)
         self.machine.output(f"podman start {self.name}")

@@ -83,11 +83,8 @@ class Testcontainers(PodmanTest):
     def test_node(self) -> None:
         script = "npm install --prefix . -s --no-audit --ignore-scripts @testcontainers/kafka"
         packages = self.install("npm", script) / "node_modules"
-        # The module does not load on Node.js 20, which the other tests use.
-        script = 'micromamba create -qy -p "$PWD/env" -c conda-forge "nodejs>=24"'
-        node = self.install("micromamba", script) / "env/bin/node"
         self.machine.output(f"podman tag {IMAGE} sordini:7.0.0")
-        self.follow(2, "env", f"NODE_PATH={packages}", node, MODULES / "start.js")
+        self.follow(2, "env", f"NODE_PATH={packages}", "node", MODULES / "start.js")
 
     def test_go(self) -> None:
         script = """cp "$1/start.go" . && go mod init start

@@ -16,7 +16,7 @@ from pathlib import Path
 from connect import Worker
 from lab import Lab, ask, free_port, kafka
 
-DEBEZIUM = "3.7.1.Final"
+DEBEZIUM = "3.8.0.Final"
 TOPIC = "shop.public.orders"
 ROUNDS = 3
 ORDERS = 400  # in each round

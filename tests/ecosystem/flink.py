@@ -8,7 +8,7 @@ from pathlib import Path
 
 from lab import HERE, Lab
 
-FLINK, CONNECTOR, LOG4J = "2.2.1", "5.0.0-2.2", "2.24.3"
+FLINK, CONNECTOR, LOG4J = "2.2.1", "5.0.0-2.2", "2.26.1"
 ARTIFACTS = (
     f"org.apache.flink:flink-streaming-java:{FLINK}",
     f"org.apache.flink:flink-clients:{FLINK}",

@@ -1,6 +1,6 @@
 """What the checks of this folder have in common: a broker, Kafka's jars, and processes that end with the check.
 
-Each check is one command and needs Java 17, Maven and kcat. The broker is `target/release/sordini`, which is built
+Each check is one command and needs Java 25, Maven and kcat. The broker is `target/release/sordini`, which is built
 first, or what the environment variable SORDINI names. Everything lies below `target/ecosystem`, jars are fetched once.
 With SORDINI_NODES=3 the broker is a cluster whose nodes are killed in turn; see nodes.py.
 A secured cluster needs OpenSSL 3, debezium.py PostgreSQL, and prometheus.py Prometheus.
@@ -268,7 +268,7 @@ def kafka(*names: str) -> list[str]:
     log4j = ("log4j-api", "log4j-core", "log4j-slf4j-impl")
     return [
         *(f"org.apache.kafka:{name}:{KAFKA}" for name in names),
-        *(f"org.apache.logging.log4j:{name}:2.24.3" for name in log4j),
+        *(f"org.apache.logging.log4j:{name}:2.26.1" for name in log4j),
     ]
 
 

@@ -14,9 +14,9 @@ cd "$dir"
 if [ ! -e done ]; then
     python3 -m venv venv
     venv/bin/pip install -q 'confluent-kafka[avro,json,protobuf,schemaregistry]==2.16.2' \
-        grpcio-tools==1.86.0 googleapis-common-protos==1.76.0
+        grpcio-tools==1.86.1 googleapis-common-protos==1.76.1
     npm install --silent --no-audit --prefix node kafkajs@2.2.4 \
-        @kafkajs/confluent-schema-registry@3.9.0
+        @kafkajs/confluent-schema-registry@4.1.0
     touch done
 fi
 cat > place.proto <<'PROTO'

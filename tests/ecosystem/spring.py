@@ -8,7 +8,7 @@ from collections import Counter
 
 from lab import HERE, Lab, kafka
 
-SPRING_KAFKA = "4.2.0"
+SPRING_KAFKA = "4.2.1"
 ROUNDS = 3
 ORDERS = 500  # in each round
 

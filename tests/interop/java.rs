@@ -40,7 +40,7 @@ impl Classes {
         let package = root().join("clients/java/src/main/java");
         let mut javac = Command::new("javac");
         javac.args(QUICK_JVM.map(|option| format!("-J{option}")));
-        javac.args(["-Xlint:all", "-Werror", "-encoding", "UTF-8", "--release", "17"]);
+        javac.args(["-Xlint:all", "-Werror", "-encoding", "UTF-8", "--release", "25"]);
         javac.args(["-cp", &classes.path(), "-d"]).arg(classes.0.path());
         // The classes for Spring need its jars. The nightly run of examples/orders-spring has them.
         let mut package = sources(&package);

@@ -4,7 +4,7 @@
     tests/peers/groups.py [--runs 3] [--dir DIR] [--program FILE]
 
 The client is the same for both: plain sockets, with every request that a consumer sends. Both brokers keep their data
-in `--dir`, and Kafka does not sync it. Each figure is a median. Needs Java 17 and Maven (Kafka comes from Maven
+in `--dir`, and Kafka does not sync it. Each figure is a median. Needs Java 25 and Maven (Kafka comes from Maven
 Central, once). The machine should have nothing else to do.
 """
 

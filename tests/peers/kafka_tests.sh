@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs Apache Kafka's own request tests against Sordini. Needs Java 17 and Maven.
+# Runs Apache Kafka's own request tests against Sordini. Needs Java 25 and Maven.
 #
 #   tests/peers/kafka_tests.sh PROGRAM [REGEX]
 set -euo pipefail

@@ -8,7 +8,7 @@
 The client is the same for both: plain sockets, and `sordini produce` to fill topics. Both brokers
 keep their data in `--dir`, and Kafka does not sync it. A topic is filled first and becomes a
 compacted one then. Sordini's time runs from that moment until a reader finds the old records gone;
-Kafka's is what its cleaner logs, without the time in which it waits. Needs Java 17 and Maven (Kafka
+Kafka's is what its cleaner logs, without the time in which it waits. Needs Java 25 and Maven (Kafka
 comes from Maven Central, once), and about 5 GB of disk. The machine should have nothing else to do.
 """
 

@@ -2,7 +2,7 @@
 """`sordini watch` on Apache Kafka: no alarm for a clean failover, a loss for an unclean one.
 
 Kafka has a controller and two brokers, min.insync.replicas=1 and unclean elections enabled. This
-needs Java 17 and Maven, and writes the logs and both timeline pages to target/peers/unclean.
+needs Java 25 and Maven, and writes the logs and both timeline pages to target/peers/unclean.
 """
 
 import argparse
@@ -109,7 +109,7 @@ class Kafka:
         topics = (topic, "__consumer_offsets", "__transaction_state")
         return all(self.has_isr(name, *nodes) for name in topics)
 
-    def watch(self, name: str, faults: Callable[["Kafka", str], None]) -> tuple[int, str]:
+    def watch(self, name: str, faults: Callable[[Kafka, str], None]) -> tuple[int, str]:
         """Runs all checks during `faults`, and returns the exit code and the output."""
         command = [self.program, "watch", "--broker", self.bootstrap, "--replicas", "2"]
         command += ["--partitions", "2", "--check", "all", "--html", str(HOME / f"{name}.html")]

@@ -3,7 +3,7 @@
 
 It also compares the partition counts that both give to the internal topics of streams groups, and
 moves a cluster with its definitions to two Kafka nodes.
-Needs Java 17, and Maven for the first run.
+Needs Java 25, and Maven for the first run.
 """
 
 import argparse

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs a command while one Kafka with SASL, ACLs and delegation tokens is up.
 
-KAFKA_PROPERTIES names the client properties of its super user. Needs Java 17, and Maven for the
+KAFKA_PROPERTIES names the client properties of its super user. Needs Java 25, and Maven for the
 first run.
 """
 

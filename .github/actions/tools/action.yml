@@ -9,12 +9,16 @@ runs:
         # The checkout belongs to the runner's user, and the container runs as root.
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
         apt-get update -qq
-        apt-get install -y -qq --no-install-recommends chromium debootstrap default-jdk-headless \
-          iproute2 jq kcat maven postgresql procps python3-dev python3-pip python3-venv
+        apt-get install -y -qq --no-install-recommends chromium debootstrap iproute2 jq kcat \
+          maven postgresql procps
         rustup toolchain install --no-self-update
     - uses: actions/setup-go@v6
       with: {go-version: stable, cache: false}
     - uses: actions/setup-node@v5
-      with: {node-version: "20"}
+      with: {node-version: "26"}
+    - uses: actions/setup-java@v5
+      with: {distribution: temurin, java-version: "25"}
+    - uses: actions/setup-python@v6
+      with: {python-version: "3.15"}
     - uses: mamba-org/setup-micromamba@v2
       with: {init-shell: none}

@@ -1,7 +1,5 @@
 """In-memory Kafka-compatible brokers for tests, with faults on demand."""
 
-from __future__ import annotations
-
 import os
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """Reruns a pytest test for as long as the server asks, and turns the runs into one result."""
 
-from __future__ import annotations
-
 import contextlib
 import shlex
 import time

@@ -1,7 +1,5 @@
 """What the pytest plugin shows and saves."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -1,7 +1,5 @@
 """Finds the binary, and runs one `sordini test --attached` for this process."""
 
-from __future__ import annotations
-
 import atexit
 import importlib.metadata
 import json
@@ -61,7 +59,7 @@ class _Server:
             line = stdout.readline(4096) if selector.select(_START_SECONDS) else b""
         try:
             return str(json.loads(line)["api"])
-        except (ValueError, LookupError, TypeError):
+        except ValueError, LookupError, TypeError:
             raise RuntimeError(
                 f"`{binary()} test --attached` did not start: it printed {line!r} instead of its "
                 "address; see its stderr, and check that it has the version of this package"

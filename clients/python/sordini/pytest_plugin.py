@@ -1,7 +1,5 @@
 """The pytest plugin: the fixture `sordini`, and the options that explore faults."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Generator, Iterator
 from pathlib import Path
@@ -198,7 +196,7 @@ class _Explorer:
 
 
 @pytest.hookimpl(wrapper=True, trylast=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
     """Keeps callbacks from restarting an application that its fixture is tearing down."""
     __tracebackhide__ = True
     try:

@@ -5,13 +5,11 @@ import struct
 import time
 from collections.abc import Callable, Iterable
 from contextlib import closing
-from typing import TypeVar
 
 TIMEOUT = 60.0
 # Errors of a node that is not the leader or the coordinator, or not yet.
 RETRIABLE = {3, 5, 6, 14, 15, 16, 41, 51}
 ACCEPT, RELEASE, REJECT = 1, 2, 3
-T = TypeVar("T")
 
 
 class Refused(Exception):
@@ -23,7 +21,7 @@ def check(code: int) -> None:
         raise Refused(code)
 
 
-def until(what: str, look: Callable[[], T]) -> T:
+def until[T](what: str, look: Callable[[], T]) -> T:
     """The first true result of `look`."""
     deadline = time.monotonic() + TIMEOUT
     while not (found := look()):
@@ -121,7 +119,7 @@ class Cluster:
     def __init__(self, addresses: list[str]) -> None:
         self.addresses = addresses
 
-    def ask(self, act: Callable[[Connection], T]) -> T:
+    def ask[T](self, act: Callable[[Connection], T]) -> T:
         def attempt() -> list[T]:
             for address in self.addresses:
                 with closing(Connection(address)) as connection:

@@ -16,7 +16,7 @@ DESCRIPTION = """\
 Measures Sordini and Apache Kafka in turn, with the same clients, beside the bare disk and loopback.
 Writes results.json, tables.md, latency.png and timeline.png. Leaves out the figures of a Kafka that
 is not warm, and latencies from a saturated machine. The exit code is 1 if a measurement failed; a
-missed target is not a failure. Needs openssl and util-linux, and for Kafka Java 17 and Maven."""
+missed target is not a failure. Needs openssl and util-linux, and for Kafka Java 25 and Maven."""
 PARTS = {
     "startup": "start to the first response, also after kill -9",
     "loads": "the four loads, sustained with retention, beside the bare disk and loopback",

@@ -38,7 +38,7 @@ def programs(options: Options) -> tuple[Path, Path]:
     require("setpriv", "install util-linux")
     if needs_java(options):
         remedy = "use --alone without `tools`, `shares` and `partitions`"
-        require("java", f"install Java 17 or newer, or {remedy}")
+        require("java", f"install Java 25 or newer, or {remedy}")
         if "partitions" in options.only:
             require("javac", "install a JDK, or leave `partitions` out")
         if not any(kafka.JARS.glob("kafka_2.13-*.jar")):

@@ -40,7 +40,9 @@ class Cell:
     def matches(self, patterns: list[str]) -> bool:
         """Compares the parts that both have, so a clean run matches the patterns of its cells."""
         parts = str(self).split("/")
-        return any(all(map(fnmatchcase, parts, pattern.split("/"))) for pattern in patterns)
+        return any(
+            all(map(fnmatchcase, parts, pattern.split("/"), strict=False)) for pattern in patterns
+        )
 
     @property
     def may_fail(self) -> bool:

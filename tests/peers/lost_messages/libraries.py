@@ -75,7 +75,7 @@ class Library:
         self.reader = asyncio.create_task(self.read())
 
     @staticmethod
-    async def launch(command: list[str], log: Path) -> "Library":
+    async def launch(command: list[str], log: Path) -> Library:
         pipe = subprocess.PIPE
         with log.open("wb") as errors:
             process = await asyncio.create_subprocess_exec(

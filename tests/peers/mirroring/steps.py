@@ -2,9 +2,7 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
-T = TypeVar("T")
 # Seconds for any one condition.
 PATIENCE = 240
 _began = time.monotonic()
@@ -27,7 +25,7 @@ def expect_equal(what: str, found: object, expected: object) -> None:
     expect(found == expected, f"{what}: expected {expected!r}, found {found!r}")
 
 
-def until(what: str, find: Callable[[], T | None], pause: float = 0.5) -> T:
+def until[T](what: str, find: Callable[[], T | None], pause: float = 0.5) -> T:
     """Returns the first true result. A check that fails in `find` is repeated too."""
     deadline, last = time.monotonic() + PATIENCE, ""
     while time.monotonic() < deadline:

@@ -22,7 +22,7 @@ def measure_all(cluster: Tiered) -> dict[int, dict[str, int]]:
             sizes = measure(process.pid, cluster.data(node))
             epochs = epoch_kib(cluster.program, cluster.data(node))
             measured[node] = sizes | {"metadata": sizes["metadata"] - epochs, "epochs": epochs}
-        except (OSError, LookupError):
+        except OSError, LookupError:
             continue
     return measured
 
