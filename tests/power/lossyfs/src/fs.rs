@@ -4,13 +4,16 @@ use crate::model::{CTL, Model, Naming, ROOT};
 use fuser::*;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The kernel remembers nothing: a power loss changes names and lengths behind its back.
 const TTL: Duration = Duration::ZERO;
 const BLOCK: usize = 4096;
 
-pub struct Lossy {
+pub struct Lossy(Mutex<State>);
+
+struct State {
     model: Model,
     /// Whether writes through an open file are durable at once.
     durable_writes: BTreeMap<u64, bool>,
@@ -19,13 +22,19 @@ pub struct Lossy {
 
 impl Lossy {
     pub fn new(model: Model) -> Lossy {
-        Lossy { model, durable_writes: BTreeMap::new(), next_handle: 1 }
+        Lossy(Mutex::new(State { model, durable_writes: BTreeMap::new(), next_handle: 1 }))
     }
 
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().expect("a panic ends the only thread")
+    }
+}
+
+impl State {
     fn attr(&self, number: u64) -> Option<FileAttr> {
         let node = self.model.nodes.get(&number)?;
         Some(FileAttr {
-            ino: number,
+            ino: INodeNo(number),
             size: node.data.len() as u64,
             blocks: (node.data.len() as u64).div_ceil(512),
             atime: UNIX_EPOCH,
@@ -47,11 +56,11 @@ impl Lossy {
         self.model.nodes.get(&dir)?.kids.get(name).copied()
     }
 
-    fn handle(&mut self, flags: i32) -> u64 {
+    fn handle(&mut self, flags: OpenFlags) -> FileHandle {
         let handle = self.next_handle;
         self.next_handle += 1;
-        self.durable_writes.insert(handle, flags & (libc::O_DSYNC | libc::O_SYNC) != 0);
-        handle
+        self.durable_writes.insert(handle, flags.0 & (libc::O_DSYNC | libc::O_SYNC) != 0);
+        FileHandle(handle)
     }
 
     fn write_to(&mut self, number: u64, handle: u64, at: usize, data: &[u8]) -> Result<(), i32> {
@@ -74,240 +83,290 @@ fn kind(dir: bool) -> FileType {
 fn answer(reply: ReplyEmpty, result: Result<(), i32>) {
     match result {
         Ok(()) => reply.ok(),
-        Err(error) => reply.error(error),
+        Err(error) => reply.error(Errno::from_i32(error)),
     }
 }
 
 impl Filesystem for Lossy {
-    fn lookup(&mut self, _: &Request, dir: u64, name: &OsStr, reply: ReplyEntry) {
+    fn lookup(&self, _: &Request, INodeNo(dir): INodeNo, name: &OsStr, reply: ReplyEntry) {
+        let state = self.state();
         let control = dir == ROOT && name == ".ctl";
-        let found = if control { Some(CTL) } else { self.kid(dir, name) };
-        match found.and_then(|number| self.attr(number)) {
-            Some(attr) => reply.entry(&TTL, &attr, 0),
-            None => reply.error(libc::ENOENT),
+        let found = if control { Some(CTL) } else { state.kid(dir, name) };
+        match found.and_then(|number| state.attr(number)) {
+            Some(attr) => reply.entry(&TTL, &attr, Generation(0)),
+            None => reply.error(Errno::ENOENT),
         }
     }
 
-    fn getattr(&mut self, _: &Request, number: u64, _: Option<u64>, reply: ReplyAttr) {
-        match self.attr(number) {
+    fn getattr(
+        &self,
+        _: &Request,
+        INodeNo(number): INodeNo,
+        _: Option<FileHandle>,
+        reply: ReplyAttr,
+    ) {
+        match self.state().attr(number) {
             Some(attr) => reply.attr(&TTL, &attr),
-            None => reply.error(libc::ENOENT),
+            None => reply.error(Errno::ENOENT),
         }
     }
 
     fn setattr(
-        &mut self,
+        &self,
         _: &Request,
-        number: u64,
-        mode: Option<u32>,
-        _uid: Option<u32>,
-        _gid: Option<u32>,
-        size: Option<u64>,
-        _atime: Option<TimeOrNow>,
-        _mtime: Option<TimeOrNow>,
-        _ctime: Option<SystemTime>,
-        _handle: Option<u64>,
-        _crtime: Option<SystemTime>,
-        _chgtime: Option<SystemTime>,
-        _bkuptime: Option<SystemTime>,
-        _flags: Option<u32>,
+        INodeNo(number): INodeNo,
+        SetAttr { mode, size, .. }: SetAttr,
+        _: Option<FileHandle>,
+        _kill_suid_gid: bool,
         reply: ReplyAttr,
     ) {
-        let Some(node) = self.model.nodes.get_mut(&number) else {
-            return reply.error(libc::ENOENT);
+        let mut state = self.state();
+        let Some(node) = state.model.nodes.get_mut(&number) else {
+            return reply.error(Errno::ENOENT);
         };
         if let Some(mode) = mode {
-            node.mode = mode as u16 & 0o7777;
+            node.mode = mode.bits() & 0o7777;
         }
         if let Some(size) = size.filter(|_| number != CTL)
-            && let Err(error) = self.model.resize(number, size as usize)
+            && let Err(error) = state.model.resize(number, size as usize)
         {
-            return reply.error(error);
+            return reply.error(Errno::from_i32(error));
         }
-        reply.attr(&TTL, &self.attr(number).expect("it is there"));
+        reply.attr(&TTL, &state.attr(number).expect("it is there"));
     }
 
-    fn mkdir(&mut self, _: &Request, dir: u64, name: &OsStr, mode: u32, _: u32, reply: ReplyEntry) {
-        if self.kid(dir, name).is_some() {
-            return reply.error(libc::EEXIST);
+    fn mkdir(
+        &self,
+        _: &Request,
+        INodeNo(dir): INodeNo,
+        name: &OsStr,
+        mode: Mode,
+        _umask: Mode,
+        _: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
+        let mut state = self.state();
+        if state.kid(dir, name).is_some() {
+            return reply.error(Errno::EEXIST);
         }
-        match self.model.make(dir, name, mode as u16, true) {
-            Ok(number) => reply.entry(&TTL, &self.attr(number).expect("just made"), 0),
-            Err(error) => reply.error(error),
+        match state.model.make(dir, name, mode.bits(), true) {
+            Ok(number) => reply.entry(&TTL, &state.attr(number).expect("just made"), Generation(0)),
+            Err(error) => reply.error(Errno::from_i32(error)),
         }
     }
 
     fn create(
-        &mut self,
+        &self,
         _: &Request,
-        dir: u64,
+        INodeNo(dir): INodeNo,
         name: &OsStr,
-        mode: u32,
-        _umask: u32,
-        flags: i32,
+        mode: Mode,
+        _umask: Mode,
+        flags: OpenFlags,
+        _kill_suid_gid: bool,
+        _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
-        match self.model.make(dir, name, mode as u16, false) {
+        let mut state = self.state();
+        match state.model.make(dir, name, mode.bits(), false) {
             Ok(number) => {
-                let handle = self.handle(flags);
-                let attr = self.attr(number).expect("just made");
-                reply.created(&TTL, &attr, 0, handle, consts::FOPEN_DIRECT_IO);
+                let handle = state.handle(flags);
+                let attr = state.attr(number).expect("just made");
+                reply.created(&TTL, &attr, Generation(0), handle, FopenFlags::FOPEN_DIRECT_IO);
             }
-            Err(error) => reply.error(error),
+            Err(error) => reply.error(Errno::from_i32(error)),
         }
     }
 
-    fn open(&mut self, _: &Request, _: u64, flags: i32, reply: ReplyOpen) {
-        let handle = self.handle(flags);
-        reply.opened(handle, consts::FOPEN_DIRECT_IO);
+    fn open(
+        &self,
+        _: &Request,
+        _: INodeNo,
+        flags: OpenFlags,
+        _kill_suid_gid: bool,
+        reply: ReplyOpen,
+    ) {
+        let handle = self.state().handle(flags);
+        reply.opened(handle, FopenFlags::FOPEN_DIRECT_IO);
     }
 
     fn release(
-        &mut self,
+        &self,
         _: &Request,
-        _: u64,
-        handle: u64,
-        _flags: i32,
-        _owner: Option<u64>,
+        _: INodeNo,
+        FileHandle(handle): FileHandle,
+        _: OpenFlags,
+        _: Option<LockOwner>,
         _flush: bool,
         reply: ReplyEmpty,
     ) {
-        self.durable_writes.remove(&handle);
+        self.state().durable_writes.remove(&handle);
         reply.ok();
     }
 
-    fn unlink(&mut self, _: &Request, dir: u64, name: &OsStr, reply: ReplyEmpty) {
-        match self.kid(dir, name) {
+    fn unlink(&self, _: &Request, INodeNo(dir): INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let mut state = self.state();
+        match state.kid(dir, name) {
             Some(_) => {
-                self.model.name(Naming::Unlink(dir, name.into()));
+                state.model.name(Naming::Unlink(dir, name.into()));
                 reply.ok();
             }
-            None => reply.error(libc::ENOENT),
+            None => reply.error(Errno::ENOENT),
         }
     }
 
-    fn rmdir(&mut self, _: &Request, dir: u64, name: &OsStr, reply: ReplyEmpty) {
-        match self.kid(dir, name).and_then(|number| self.model.nodes.get(&number)) {
-            None => reply.error(libc::ENOENT),
-            Some(node) if !node.kids.is_empty() => reply.error(libc::ENOTEMPTY),
+    fn rmdir(&self, _: &Request, INodeNo(dir): INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let mut state = self.state();
+        match state.kid(dir, name).and_then(|number| state.model.nodes.get(&number)) {
+            None => reply.error(Errno::ENOENT),
+            Some(node) if !node.kids.is_empty() => reply.error(Errno::ENOTEMPTY),
             Some(_) => {
-                self.model.name(Naming::Unlink(dir, name.into()));
+                state.model.name(Naming::Unlink(dir, name.into()));
                 reply.ok();
             }
         }
     }
 
     fn rename(
-        &mut self,
+        &self,
         _: &Request,
-        from: u64,
+        INodeNo(from): INodeNo,
         name: &OsStr,
-        to: u64,
+        INodeNo(to): INodeNo,
         new: &OsStr,
-        _flags: u32,
+        _: RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
-        match self.kid(from, name) {
+        let mut state = self.state();
+        match state.kid(from, name) {
             Some(_) => {
-                self.model.name(Naming::Move(from, name.into(), to, new.into()));
+                state.model.name(Naming::Move(from, name.into(), to, new.into()));
                 reply.ok();
             }
-            None => reply.error(libc::ENOENT),
+            None => reply.error(Errno::ENOENT),
         }
     }
 
     fn read(
-        &mut self,
+        &self,
         _: &Request,
-        number: u64,
-        _handle: u64,
-        at: i64,
+        INodeNo(number): INodeNo,
+        _: FileHandle,
+        at: u64,
         len: u32,
-        _flags: i32,
-        _owner: Option<u64>,
+        _: OpenFlags,
+        _: Option<LockOwner>,
         reply: ReplyData,
     ) {
+        let mut state = self.state();
         if number == CTL {
-            let text = self.model.counters();
+            let text = state.model.counters();
             return reply.data(text.as_bytes().get(at as usize..).unwrap_or_default());
         }
-        match self.model.read(number, at as usize, len as usize) {
+        match state.model.read(number, at as usize, len as usize) {
             Ok(data) => reply.data(data),
-            Err(error) => reply.error(error),
+            Err(error) => reply.error(Errno::from_i32(error)),
         }
     }
 
     fn write(
-        &mut self,
+        &self,
         _: &Request,
-        number: u64,
-        handle: u64,
-        at: i64,
+        INodeNo(number): INodeNo,
+        FileHandle(handle): FileHandle,
+        at: u64,
         data: &[u8],
-        _write_flags: u32,
-        _flags: i32,
-        _owner: Option<u64>,
+        _: WriteFlags,
+        _: OpenFlags,
+        _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        match self.write_to(number, handle, at as usize, data) {
+        match self.state().write_to(number, handle, at as usize, data) {
             Ok(()) => reply.written(data.len() as u32),
-            Err(error) => reply.error(error),
+            Err(error) => reply.error(Errno::from_i32(error)),
         }
     }
 
     fn fallocate(
-        &mut self,
+        &self,
         _: &Request,
-        number: u64,
-        _handle: u64,
-        at: i64,
-        len: i64,
-        mode: i32,
+        INodeNo(number): INodeNo,
+        _: FileHandle,
+        at: u64,
+        len: u64,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
-        if mode & !libc::FALLOC_FL_KEEP_SIZE != 0 {
-            return reply.error(libc::EOPNOTSUPP);
+        let mut state = self.state();
+        if mode.bits() & !libc::FALLOC_FL_KEEP_SIZE != 0 {
+            return reply.error(Errno::EOPNOTSUPP);
         }
         let wanted = (at + len) as usize;
-        let grows =
-            mode == 0 && self.model.nodes.get(&number).is_some_and(|n| n.data.len() < wanted);
-        answer(reply, if grows { self.model.resize(number, wanted) } else { Ok(()) });
+        let grows = mode.is_empty()
+            && state.model.nodes.get(&number).is_some_and(|n| n.data.len() < wanted);
+        answer(reply, if grows { state.model.resize(number, wanted) } else { Ok(()) });
     }
 
-    fn fsync(&mut self, _: &Request, number: u64, _: u64, _: bool, reply: ReplyEmpty) {
-        answer(reply, self.model.sync(number));
+    fn fsync(
+        &self,
+        _: &Request,
+        INodeNo(number): INodeNo,
+        _: FileHandle,
+        _: bool,
+        reply: ReplyEmpty,
+    ) {
+        answer(reply, self.state().model.sync(number));
     }
 
-    fn fsyncdir(&mut self, _: &Request, number: u64, _: u64, _: bool, reply: ReplyEmpty) {
-        answer(reply, self.model.sync(number));
+    fn fsyncdir(
+        &self,
+        _: &Request,
+        INodeNo(number): INodeNo,
+        _: FileHandle,
+        _: bool,
+        reply: ReplyEmpty,
+    ) {
+        answer(reply, self.state().model.sync(number));
     }
 
-    fn flush(&mut self, _: &Request, _: u64, _: u64, _: u64, reply: ReplyEmpty) {
+    fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
         reply.ok();
     }
 
-    fn opendir(&mut self, _: &Request, _: u64, _: i32, reply: ReplyOpen) {
-        reply.opened(0, 0);
+    fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+        reply.opened(FileHandle(0), FopenFlags::empty());
     }
 
-    fn readdir(&mut self, _: &Request, dir: u64, _: u64, at: i64, mut reply: ReplyDirectory) {
-        let Some(node) = self.model.nodes.get(&dir) else { return reply.error(libc::ENOENT) };
+    fn readdir(
+        &self,
+        _: &Request,
+        INodeNo(dir): INodeNo,
+        _: FileHandle,
+        at: u64,
+        mut reply: ReplyDirectory,
+    ) {
+        let state = self.state();
+        let Some(node) = state.model.nodes.get(&dir) else { return reply.error(Errno::ENOENT) };
         let own = [(dir, true, OsStr::new(".")), (node.parent, true, OsStr::new(".."))];
-        let is_dir = |number: &u64| self.model.nodes[number].dir;
+        let is_dir = |number: &u64| state.model.nodes[number].dir;
         let kids = node.kids.iter().map(|(name, n)| (*n, is_dir(n), name.as_os_str()));
         for (place, (number, dir, name)) in
             own.into_iter().chain(kids).enumerate().skip(at as usize)
         {
-            if reply.add(number, place as i64 + 1, kind(dir), name) {
+            if reply.add(INodeNo(number), place as u64 + 1, kind(dir), name) {
                 break;
             }
         }
         reply.ok();
     }
 
-    fn statfs(&mut self, _: &Request, _: u64, reply: ReplyStatfs) {
-        let blocks = (self.model.capacity() / BLOCK) as u64;
-        let free = (self.model.free() / BLOCK) as u64;
+    fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
+        let state = self.state();
+        let blocks = (state.model.capacity() / BLOCK) as u64;
+        let free = (state.model.free() / BLOCK) as u64;
         reply.statfs(blocks, free, free, 1 << 20, 1 << 20, BLOCK as u32, 255, BLOCK as u32);
     }
 }

@@ -23,7 +23,7 @@
 mod fs;
 mod model;
 
-use fuser::MountOption;
+use fuser::{Config, MountOption, SessionACL};
 use model::Model;
 
 const USAGE: &str = "usage: lossyfs MOUNTPOINT [--strict] [--bytes N]";
@@ -44,13 +44,12 @@ fn main() {
         }
     }
     let Some(mountpoint) = mountpoint else { refuse("no mount point") };
-    let options = [
-        MountOption::FSName("lossyfs".into()),
-        MountOption::AllowOther,
-        MountOption::DefaultPermissions,
-    ];
+    let mut options = Config::default();
+    options.mount_options =
+        vec![MountOption::FSName("lossyfs".into()), MountOption::DefaultPermissions];
+    options.acl = SessionACL::All;
     if let Err(error) =
-        fuser::mount2(fs::Lossy::new(Model::new(strict, bytes)), &mountpoint, &options)
+        fuser::mount(fs::Lossy::new(Model::new(strict, bytes)), &mountpoint, &options)
     {
         eprintln!(
             "lossyfs: cannot mount {mountpoint}: {error}; it needs root, /dev/fuse and fuse3"
