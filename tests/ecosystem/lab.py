@@ -28,7 +28,7 @@ from security import ACLS, PLAIN_USER, USER, Security
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
-KAFKA = "4.3.1"
+KAFKA = "4.4.0"
 PATIENCE = 300.0  # seconds for anything that has to happen at last
 # These JVMs are killed before the optimizing compiler pays off.
 SHORT_LIVED = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]

@@ -10,7 +10,7 @@ import json
 
 from lab import HERE, Lab
 
-STORM = "2.8.3"
+STORM = "3.2.0"
 ROUNDS = 3
 ORDERS = 3000  # in each round
 
@@ -19,7 +19,7 @@ def main() -> None:
     with Lab("storm") as lab:
         names = ("storm-client", "storm-server", "storm-kafka-client")
         artifacts = [f"org.apache.storm:{name}:{STORM}" for name in names]
-        jars = lab.jars("storm", *artifacts, "org.apache.kafka:kafka-clients:3.9.1")
+        jars = lab.jars("storm", *artifacts, "org.apache.kafka:kafka-clients:4.4.0")
         broker = lab.secured_broker()
         for topic in ("orders", "copies"):
             lab.sordini(broker, "topic", "create", topic, "--partitions", 2)
