@@ -33,10 +33,10 @@ echo "building" >&2
 CARGO_TARGET_DIR=$root/target/lossyfs cargo build --quiet --release --manifest-path "$here/lossyfs/Cargo.toml"
 lossyfs=$root/target/lossyfs/release/lossyfs
 # The binary of the tests is built with the program that it starts, in the same profile.
-tests=$(cargo test --profile "$profile" --test house --no-run --message-format=json 2> /dev/null |
-    grep '"name":"house"' | grep -o '"executable":"[^"]*"' | tail -1 | cut -d'"' -f4)
-[ -x "$tests" ] || { echo "power: the tests do not build: cargo test --test house --no-run" >&2; exit 1; }
-sordini=$(dirname "$(dirname "$tests")")/sordini
+built=$(cargo test --profile "$profile" --test house --no-run --message-format=json 2> /dev/null) ||
+    { echo "power: the tests do not build: cargo test --test house --no-run" >&2; exit 1; }
+executable() { grep "\"name\":\"$1\"" <<< "$built" | grep -o '"executable":"[^"]*"' | tail -1 | cut -d'"' -f4; }
+tests=$(executable house) sordini=$(executable sordini)
 
 scratch=$(mktemp -d)
 mount=$scratch/mount
