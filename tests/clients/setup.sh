@@ -42,6 +42,7 @@ from_npm azurite azurite 3.38.0
 from_npm oidc oidc-provider 9.17.0
 if ! cmp -s "$here/java/pom.xml" "$dir/java/installed.xml"; then
     echo "installing Kafka's own client into $dir/java" >&2
+    rm -rf "$dir/java" # older jars would stay on the class path
     mvn -q -B -f "$here/java/pom.xml" dependency:copy-dependencies -DoutputDirectory="$dir/java" >&2
     cp "$here/java/pom.xml" "$dir/java/installed.xml"
 fi
