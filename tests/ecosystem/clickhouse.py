@@ -8,7 +8,9 @@ import time
 
 from lab import HERE, Lab
 
-CHDB = "26.9.0"
+# It has no build for Python 3.15. In 26.12.0, which has one, a Kafka table never sees its views.
+CHDB = "26.11.1"
+PYTHON = "python" + (HERE / ".python-version").read_text().strip()
 ROUNDS = 3
 ORDERS = 200  # at a time
 CONFIG = """<clickhouse>
@@ -24,7 +26,7 @@ CONFIG = """<clickhouse>
 
 def main() -> None:
     with Lab("clickhouse") as lab:
-        python = lab.python("clickhouse", f"chdb-core=={CHDB}") / "python"
+        python = lab.python("clickhouse", f"chdb-core=={CHDB}", interpreter=PYTHON) / "python"
         broker = lab.secured_broker()
         for topic in ("orders", "copies"):
             lab.sordini(broker, "topic", "create", topic, "--partitions", 3)

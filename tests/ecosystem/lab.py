@@ -3,7 +3,7 @@
 Each check is one command and needs Java 25, Maven and kcat. The broker is `target/release/sordini`, which is built
 first, or what the environment variable SORDINI names. Everything lies below `target/ecosystem`, jars are fetched once.
 With SORDINI_NODES=3 the broker is a cluster whose nodes are killed in turn; see nodes.py.
-A secured cluster needs OpenSSL 3, debezium.py PostgreSQL, and prometheus.py Prometheus.
+A secured cluster needs OpenSSL 3, debezium.py PostgreSQL, clickhouse.py Python 3.14, and prometheus.py Prometheus.
 """
 
 from __future__ import annotations
@@ -251,13 +251,13 @@ class Lab:
 
     # Python
 
-    def python(self, name: str, *requirements: str) -> Path:
+    def python(self, name: str, *requirements: str, interpreter: str = sys.executable) -> Path:
         """The folder of the programs that packages of PyPI bring."""
         folder = ROOT / "target/ecosystem/python" / name
         done = folder / "installed.txt"
         if not done.exists() or done.read_text().split() != list(requirements):
             self.say(f"installing {', '.join(requirements)}")
-            subprocess.run([sys.executable, "-m", "venv", "--clear", folder], check=True)
+            subprocess.run([interpreter, "-m", "venv", "--clear", folder], check=True)
             subprocess.run([folder / "bin/pip", "install", "--quiet", *requirements], check=True)
             done.write_text("\n".join(requirements))
         return folder / "bin"

@@ -19,6 +19,7 @@ runs:
     - uses: actions/setup-java@v5
       with: {distribution: temurin, java-version: "25"}
     - uses: actions/setup-python@v6
-      with: {python-version: "3.15"}
+      # The last is the default. chDB needs the first.
+      with: {python-version: "3.14\n3.15"}
     - uses: mamba-org/setup-micromamba@v2
       with: {init-shell: none}
