@@ -10,7 +10,8 @@ import json
 
 from lab import HERE, Lab
 
-STORM = "3.2.0"
+# Later releases lack the Kafka spout, or their parent POM, on Maven Central.
+STORM = "2.8.3"
 ROUNDS = 3
 ORDERS = 3000  # in each round
 
@@ -19,7 +20,7 @@ def main() -> None:
     with Lab("storm") as lab:
         names = ("storm-client", "storm-server", "storm-kafka-client")
         artifacts = [f"org.apache.storm:{name}:{STORM}" for name in names]
-        jars = lab.jars("storm", *artifacts, "org.apache.kafka:kafka-clients:4.4.0")
+        jars = lab.jars("storm", *artifacts, "org.apache.kafka:kafka-clients:3.9.1")
         broker = lab.secured_broker()
         for topic in ("orders", "copies"):
             lab.sordini(broker, "topic", "create", topic, "--partitions", 2)
