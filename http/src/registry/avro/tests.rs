@@ -121,6 +121,18 @@ fn validity_is_that_of_the_java_library() {
 }
 
 #[test]
+fn a_doc_or_aliases_of_another_type_are_ignored() {
+    for name in ["doc", "aliases"] {
+        for value in [json!(null), json!(7), json!("a"), json!(["a", 7]), json!({})] {
+            let inner = json!({ "type": "enum", "name": "E", "symbols": ["A"], name: value });
+            let field = json!({ "name": "e", "type": inner, name: value });
+            let outer = json!({ "type": "record", "name": "R", "fields": [field], name: value });
+            read(&outer.to_string());
+        }
+    }
+}
+
+#[test]
 fn references_written_out_have_the_same_identity() {
     let inner = r#"{"type":"record","name":"b.I","fields":[{"name":"i","type":["null","I"]}]}"#;
     let fields =
