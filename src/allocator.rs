@@ -8,7 +8,8 @@
 #![allow(unsafe_code)]
 
 use libmimalloc_sys::{
-    mi_any_heap_contains, mi_collect, mi_option_purge_delay, mi_option_set_default,
+    mi_any_heap_contains, mi_collect, mi_option_allow_thp, mi_option_arena_purge_mult,
+    mi_option_purge_delay, mi_option_set_default,
 };
 use mimalloc::MiMalloc;
 use rustix::time::{ClockId, clock_gettime};
@@ -119,19 +120,28 @@ pub fn restore_huge_pages() {
     os::allow_huge_pages(os::allows_huge_pages());
 }
 
+fn set_options() {
+    // SAFETY: it has no preconditions.
+    unsafe {
+        mi_option_set_default(mi_option_purge_delay, BUSY_PURGE_MS);
+        // The default would multiply that delay by four.
+        mi_option_set_default(mi_option_arena_purge_mult, 1);
+        // The default, 2, purges only whole huge pages, which a fragmented heap rarely frees.
+        mi_option_set_default(mi_option_allow_thp, 1);
+    }
+}
+
 /// Keeps freed memory for a minute, since each run of the simulator needs what the last one freed.
 /// Must be called before any other thread is started.
 #[cfg(feature = "sim")]
 pub fn keep_freed_memory() {
-    // SAFETY: options are not synchronized, and no other thread exists yet.
-    unsafe { mi_option_set_default(mi_option_purge_delay, BUSY_PURGE_MS) };
+    set_options();
 }
 
 /// Keeps freed memory while the process is busy and within its budget, and releases it otherwise.
 /// Must be called before any other thread is started.
 pub fn release_when_idle() -> io::Result<()> {
-    // SAFETY: options are not synchronized, and no other thread exists yet.
-    unsafe { mi_option_set_default(mi_option_purge_delay, BUSY_PURGE_MS) };
+    set_options();
     let has_huge_pages = os::allows_huge_pages();
     os::allow_huge_pages(false);
     thread::Builder::new().name("allocator".into()).spawn(move || watch(has_huge_pages)).map(drop)
