@@ -199,6 +199,8 @@ class Group(Client):
         self.topic, self.protocol, self.side = topic, protocol, source
         self.positions: dict[Partition, int] = {}
         self.committed: dict[Partition, int] = {}
+        # A commit that races with the OffsetFetch of a new assignment does not bind that one.
+        self.floors: dict[Partition, int] = {}
         self.uncommitted_repeats = 0
 
     def work(self) -> None:
@@ -211,7 +213,9 @@ class Group(Client):
         while not self.stopping.is_set():
             side = self.side
             with closing(kafka.Consumer(side.client(APP, keys))) as consumer:
-                consumer.subscribe([self.topic])
+                consumer.subscribe(
+                    [self.topic], on_assign=lambda *_: self.floors.update(self.committed)
+                )
                 while True:
                     is_leaving = self.side is not side or self.stopping.is_set()
                     if is_leaving and self.committed == self.positions:
@@ -222,8 +226,9 @@ class Group(Client):
         messages: list[Any] = consumer.consume(500, 0.5)
         for message in (message for message in messages if not message.error()):
             place, offset = (message.topic(), message.partition()), message.offset()
-            committed, position = self.committed.get(place, 0), self.positions.get(place, 0)
-            expect(offset >= committed, f"{side.name} repeats {place} at {offset} < {committed}")
+            floor, position = self.floors.get(place, 0), self.positions.get(place, 0)
+            expect(offset >= floor, f"{side.name} repeats {place} at {offset} < {floor}")
+            self.floors[place] = min(self.committed.get(place, 0), offset + 1)
             expect(offset <= position, f"{side.name} skips {place} from {position} to {offset}")
             self.uncommitted_repeats += offset < position
             self.positions[place] = max(position, offset + 1)
