@@ -3,8 +3,9 @@
 set -euo pipefail
 venv=${1:?usage: venv.sh DIR REQUIREMENTS}
 requirements=${2:?usage: venv.sh DIR REQUIREMENTS}
-cmp -s "$requirements" "$venv/installed.txt" && exit
+wanted=$(python3 --version && cat "$requirements")
+[[ -e $venv/installed.txt && $(< "$venv/installed.txt") == "$wanted" ]] && exit
 echo "installing $requirements" >&2
-python3 -m venv "$venv"
+python3 -m venv --clear "$venv"
 "$venv/bin/pip" install --quiet --disable-pip-version-check -r "$requirements"
-cp "$requirements" "$venv/installed.txt"
+echo "$wanted" > "$venv/installed.txt"

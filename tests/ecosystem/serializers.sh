@@ -11,13 +11,14 @@ if [ -z "$SORDINI" ]; then
 fi
 program=$(realpath "$SORDINI")
 cd "$dir"
-if [ ! -e done ]; then
-    python3 -m venv venv
+# This script pins the packages.
+if ! cmp -s "$own/serializers.sh" installed.sh; then
+    python3 -m venv --clear venv
     venv/bin/pip install -q 'confluent-kafka[avro,json,protobuf,schemaregistry]==2.16.2' \
         grpcio-tools==1.86.1 googleapis-common-protos==1.76.1
     npm install --silent --no-audit --prefix node kafkajs@2.2.4 \
         @kafkajs/confluent-schema-registry@4.1.0
-    touch done
+    cp "$own/serializers.sh" installed.sh
 fi
 cat > place.proto <<'PROTO'
 syntax = "proto3";
