@@ -92,7 +92,7 @@ impl Avro {
         let named = named.collect::<Result<_, String>>()?;
         if !options.lenient {
             names.check_redefinitions()?;
-            apache_avro::Schema::parse(print(&names, &json, "", Form::Bare))
+            apache_avro::Schema::parse(&print(&names, &json, "", Form::Bare))
                 .map_err(|error| error.to_string())?;
         }
         let (text, identity) = spell(text, references, options)?;

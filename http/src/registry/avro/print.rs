@@ -26,7 +26,7 @@ pub enum Form {
     /// Like the identity, but without a name beside a primitive type, which Java's library drops.
     Loose,
     /// Like the identity, but without what `apache-avro` judges differently from Java: logical
-    /// types, the type `error`, `doc` and malformed aliases.
+    /// types and the type `error`.
     Bare,
     /// One normalized definition, with only the names of the types in it.
     Definition,
@@ -160,10 +160,6 @@ impl Printer<'_> {
     fn copy(&self, json: &Value, names: &[&str], out: &mut Map<String, Value>) {
         for name in names {
             let Some(mut value) = json.get(name).cloned() else { continue };
-            let is_texts = || value.as_array().is_some_and(|all| all.iter().all(Value::is_string));
-            if self.form == Form::Bare && (*name == "doc" || *name == "aliases" && !is_texts()) {
-                continue;
-            }
             if self.is_sorted() {
                 if *name == "doc" && (value.is_null() || value == "") {
                     continue;

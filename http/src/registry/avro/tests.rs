@@ -133,6 +133,11 @@ fn a_doc_or_aliases_of_another_type_are_ignored() {
 }
 
 #[test]
+fn the_default_of_a_fixed_may_have_any_length() {
+    record(r#"{"name":"f","type":{"type":"fixed","name":"F","size":4},"default":""}"#);
+}
+
+#[test]
 fn references_written_out_have_the_same_identity() {
     let inner = r#"{"type":"record","name":"b.I","fields":[{"name":"i","type":["null","I"]}]}"#;
     let fields =
