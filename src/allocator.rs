@@ -284,3 +284,18 @@ mod system {
 
     pub fn trim() {}
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use libmimalloc_sys::{mi_option_arena_purge_min_size, mi_option_get};
+
+    #[test]
+    fn ranges_smaller_than_a_huge_page_are_purged_after_a_minute() {
+        set_options();
+        // SAFETY: it has no preconditions.
+        let get = |option| unsafe { mi_option_get(option) };
+        assert_eq!(get(mi_option_purge_delay) * get(mi_option_arena_purge_mult), 60_000);
+        assert_eq!((get(mi_option_allow_thp), get(mi_option_arena_purge_min_size)), (1, 0));
+    }
+}
