@@ -166,6 +166,11 @@ impl Check {
         StoreRequest::Get { key: self.object.key(), at, len }
     }
 
+    /// Whether another error makes the object count as unreadable.
+    pub fn is_last_attempt(&self) -> bool {
+        self.errors + 1 >= ERRORS_MAX
+    }
+
     pub fn judge(&self, result: &StoreResult) -> Finding {
         let damage = match result {
             Ok(StoreOk::Bytes(bytes)) => match self.verify(bytes) {
@@ -173,7 +178,7 @@ impl Check {
                 None => Damage::Corrupt,
             },
             Err(error) if error.kind == StoreErrorKind::NotFound => Damage::Missing,
-            _ if self.errors + 1 >= ERRORS_MAX => return Finding::Lost(Damage::Unreadable),
+            _ if self.is_last_attempt() => return Finding::Lost(Damage::Unreadable),
             _ => return Finding::Unknown(Check { errors: self.errors + 1, ..*self }),
         };
         match self.strikes + 1 {

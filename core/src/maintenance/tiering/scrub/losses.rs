@@ -99,6 +99,7 @@ impl Losses {
     ) -> bool {
         if let Some(known) = self.by_key.get_mut(&check.object.key()) {
             known.checked_at = cx.now();
+            known.check.errors = known.check.errors.max(check.errors);
             return false;
         } else if !check.object.is_needed(view) {
             return false;

@@ -294,8 +294,11 @@ impl Scrub {
     }
 
     fn postpone(&mut self, check: Check) {
-        if self.failed.len() < CHECKS_MAX && !self.losses.has(check.object) {
-            let known = self.failed.entry(check.object.key()).or_insert(check);
+        // The errors of a missing or corrupt object count too, since a skip needs a recent verdict.
+        let key = check.object.key();
+        let is_unreadable = self.losses.failed_check(&key).is_some_and(|own| own.is_last_attempt());
+        if self.failed.len() < CHECKS_MAX && !is_unreadable {
+            let known = self.failed.entry(key).or_insert(check);
             known.errors = known.errors.max(check.errors);
         }
     }
