@@ -197,8 +197,8 @@ pub struct Asked {
     pub at: Nanos,
     /// When the process that answered it had accepted the connection; live once it is answered.
     pub accepted: Nanos,
-    /// A Fetch that went to a follower or a deposed leader. As in Kafka, it returns only committed
-    /// records, but the high watermark and the log start offset may be stale.
+    /// A Fetch or DescribeProducers that went to a follower or a deposed leader. As in Kafka, only
+    /// committed records are returned, but offsets and the producers' state may be stale.
     pub is_stale_fetch: bool,
 }
 

@@ -23,6 +23,7 @@ use sordini_wire::error::ErrorCode;
 use sordini_wire::frame::FrameSplitter;
 use sordini_wire::message::Message;
 use sordini_wire::message::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
+use sordini_wire::message::describe_producers::DescribeProducersRequest;
 use sordini_wire::message::fetch::FetchRequest;
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use sordini_wire::primitive::Reader;
@@ -400,8 +401,9 @@ impl World {
         let client = &self.clients[id as usize];
         let node = client.routes.resolve(&to).unwrap_or(client.at);
         if let Destination::Leader(topic, index) | Destination::ReadReplica(topic, index) = &to {
-            asked.is_stale_fetch =
-                asked.key == FetchRequest::API_KEY && !self.is_current_leader(node, topic, *index);
+            let served_by_followers = [FetchRequest::API_KEY, DescribeProducersRequest::API_KEY];
+            asked.is_stale_fetch = served_by_followers.contains(&asked.key)
+                && !self.is_current_leader(node, topic, *index);
         }
         let conn = self.connection(id, node);
         if !asked.is_silent {

@@ -237,7 +237,7 @@ impl Pipelined {
                 }
                 ended.error_code
             }
-            Step::DescribeProducers => self.described(ctx, wire::decoded(body, version)?)?,
+            Step::DescribeProducers => self.described(ctx, asked, wire::decoded(body, version)?)?,
             Step::WriteMarker(_) => {
                 let response: WriteTxnMarkersResponse = wire::decoded(body, version)?;
                 let topics = response.markers.iter().flat_map(|marker| &marker.topics);
@@ -255,10 +255,11 @@ impl Pipelined {
         })
     }
 
-    /// The partition must show the open transaction, from its first record on.
+    /// The partition's leader must show the open transaction, from its first record on.
     fn described(
         &mut self,
         ctx: &mut ClientContext<'_>,
+        asked: &Asked,
         response: DescribeProducersResponse,
     ) -> Result<i16, Failure> {
         let partitions = || response.topics.iter().flat_map(|topic| &topic.partitions);
@@ -268,7 +269,9 @@ impl Pipelined {
         let (log, first) = self.batches.first_record();
         let trimmed_to = ctx.ledger.transactions.logs[&log].trimmed_to;
         let is_open = |start: i64| (first..=first.max(trimmed_to)).contains(&start);
-        let may_differ = self.is_damaged(ctx) || ctx.ledger.may_have_expired_producers(ctx.now);
+        let may_differ = asked.is_stale_fetch
+            || self.is_damaged(ctx)
+            || ctx.ledger.may_have_expired_producers(ctx.now);
         match found.filter(|found| is_open(found.current_txn_start_offset)) {
             _ if code != 0 => {}
             Some(found) => self.script.insert(1, Step::WriteMarker(found.coordinator_epoch)),
