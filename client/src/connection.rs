@@ -287,7 +287,9 @@ impl Connection {
             write_parts(&mut self.link, &parts).and_then(|()| self.link.flush());
         encode_assignment.map_err(|error| {
             let what = format!("cannot send {}Request to {}", api.name, self.address);
-            lost(error, RESPONSE_TIMEOUT).context(what)
+            // The first request waits for the TLS handshake, which reads.
+            let wait = if self.versions.is_empty() { self.read_timeout } else { RESPONSE_TIMEOUT };
+            lost(error, wait).context(what)
         })?;
         Ok(handle)
     }

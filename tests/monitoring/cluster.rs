@@ -275,9 +275,13 @@ fn a_check_does_not_wait_for_a_missing_file() {
 fn a_silent_node_is_not_taken_for_a_wrong_port() {
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = silent.local_addr().expect("bound").to_string();
-    let out = sordini(["cluster", "check", "--timeout", "1", "--broker", &address], "");
-    let said = text(&out.stderr);
-    assert!(said.contains("but does not respond") && !said.contains("port?"), "{said}");
+    for protocol in ["PLAINTEXT", "SSL"] {
+        let options = format!("--timeout 1 --broker {address} -X security.protocol={protocol}");
+        let out = sordini(format!("cluster check {options}").split(' '), "");
+        let said = text(&out.stderr);
+        assert!(said.contains("but does not respond") && !said.contains("port?"), "{said}");
+        assert!(said.contains("timed out after 1 s"), "{said}");
+    }
 }
 
 #[test]
