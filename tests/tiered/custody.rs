@@ -271,6 +271,42 @@ fn a_lost_chunk_fails_the_check_until_it_is_skipped() {
 }
 
 #[test]
+fn a_skip_rests_on_the_current_state_of_the_chunk() {
+    let dir = scratch();
+    let [store, aside] = ["store", "aside"].map(|name| dir.path().join(name));
+    let shell = start(&dir.path().join("data"), &url(&store), &[]);
+    shell.ok(CREATE);
+    upload_singly(&shell, 0..3);
+    let chunk = files(&store.join("topics")).remove(1);
+    let await_preview = |damage: &str| {
+        let preview = || shell.run("store skip history --offset 1 --dry-run", "");
+        until(damage, || text(&preview().stdout).contains(damage));
+    };
+    let intact = fs::read(&chunk).expect("read");
+    fs::remove_file(&chunk).expect("removed");
+    await_preview("is missing");
+
+    fs::write(&chunk, intact).expect("put back");
+    assert!(!shell.run("store skip history --offset 1 --yes", "").status.success());
+    assert_eq!(shell.ok(CONSUME), "0\n1\n2\n");
+    fs::remove_file(&chunk).expect("removed");
+    await_preview("is missing");
+
+    // The chunk could be put back unnoticed.
+    fs::rename(store.join("owner"), &aside).expect("moved");
+    await_states(|words| shell.ok(words), &["unclaimed"]);
+    let refused = shell.run("store skip history --offset 1 --yes --timeout 1", "");
+    assert_fails(refused, "cannot use its store");
+    fs::rename(&aside, store.join("owner")).expect("put back");
+
+    // Every read of a link to itself fails.
+    std::os::unix::fs::symlink(&chunk, &chunk).expect("linked");
+    await_preview("is unreadable");
+    shell.ok("store skip history --offset 1 --yes");
+    assert_eq!(shell.ok(CONSUME), "0\n2\n");
+}
+
+#[test]
 fn a_skipped_chunk_is_uploaded_again_before_its_records_leave_the_disk() {
     let dir = scratch();
     let shell = start(&dir.path().join("data"), &url(&dir.path().join("store")), &[]);

@@ -226,6 +226,16 @@ pub(crate) fn skip(
         Remains::Unplanned => {
             return Err("the chunk or the controller has changed; run the command again".into());
         }
+        Remains::Unchecked => {
+            let why = "the controller must first read the chunk again; if that fails with an error, \
+                       this takes up to three times remote.log.manager.task.interval.ms";
+            return Ok(StoreReply::Waiting { why: why.into() });
+        }
+        Remains::Unverifiable => {
+            let why = "the controller must read the chunk again, but cannot use its store; see \
+                       `sordini store status`";
+            return Ok(StoreReply::Waiting { why: why.into() });
+        }
         Remains::Unknown => {
             let why = "the controller must first search the store for these records".into();
             return Ok(StoreReply::Waiting { why });

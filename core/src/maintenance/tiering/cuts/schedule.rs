@@ -218,7 +218,7 @@ impl Schedule {
         damage: Damage,
     ) {
         let view = View { metadata, index: self.catalog.newest(metadata) };
-        if self.scrub.losses.add(view, cx, check, damage) {
+        if self.scrub.losses.add(view, cx, (0, check), damage) {
             self.assess_losses(metadata);
         }
     }

@@ -24,7 +24,7 @@ use sordini_log::{LogId, Mono, Offset};
 
 /// The result of a search counts for so many task intervals, and for at least so many ms.
 const VALID: (u64, u64) = (10, 2000);
-/// A skip needs a failed read that is at most so old, ms.
+/// A skip and its plan need a failed read that is at most so old, ms.
 const CHECKED_MS: u64 = 2000;
 
 /// The searches of a node, one at a time.
@@ -36,6 +36,8 @@ pub(super) struct Salvage {
     urgent: Option<ChunkId>,
     /// The chunks that were not known to be lost when their skip was planned.
     planned_intact: BTreeSet<ChunkId>,
+    /// The lost chunks whose search had left no doubt when their skip was planned.
+    planned_sure: BTreeSet<ChunkId>,
     /// When the next search may begin, and when the next that repeats an earlier one.
     due: Mono,
     repeat_due: Mono,
@@ -64,9 +66,14 @@ struct Outcome {
 pub(crate) enum Remains {
     /// The search has not ended.
     Unknown,
+    /// It was lost, and is being read again.
+    Unchecked,
+    /// It was lost, and the controller cannot use its store to see whether it still is.
+    Unverifiable,
     /// It was lost, and is whole again.
     Rebuilt,
-    /// It is not known to be lost, and this controller has planned no such skip.
+    /// It is not known to be lost, or its search has left a doubt, and this controller has planned
+    /// no such skip.
     Unplanned,
     Remnants(Vec<Chunk>),
 }
@@ -265,16 +272,27 @@ impl Tiering {
         } else if !planned.contains(&id) {
             return Remains::Unplanned;
         }
-        // The object may have been put back, and the scrub checks only one loss in a round.
-        let key = chunk.name.key(place);
-        let checked_at = schedule.and_then(|own| own.scrub.losses.checked_at(&key));
-        if checked_at.is_some_and(|at| now.ms_since(at) > CHECKED_MS)
-            && self.owns_store(replicas, now)
-        {
-            if let Some(scrub) = self.cuts.scrub_mut().filter(|_| !is_checked) {
-                scrub.recheck(&key);
+        if is_lost && !self.owns_store(replicas, now) {
+            return Remains::Unverifiable;
+        }
+        // This or an older object may have been put back, even just before the command.
+        if let Some(scrub) = self.cuts.scrub_mut().filter(|_| is_lost) {
+            let key = chunk.name.key(place);
+            if is_plan {
+                scrub.losses.plan_skip(&key);
+            } else if scrub.begin_skip(&key)
+                && let Some(outcome) = self.salvage.outcomes.get_mut(&id)
+            {
+                (outcome.valid_until, self.salvage.urgent) = (now, Some(id));
             }
-            return Remains::Unknown;
+            let checked_at = scrub.losses.checked_at(&key);
+            let is_recent = checked_at.is_some_and(|at| now.ms_since(at) <= CHECKED_MS);
+            if !(is_recent && (is_plan || scrub.losses.is_confirmed(&key))) {
+                if !is_checked {
+                    scrub.recheck(&key);
+                }
+                return Remains::Unchecked;
+            }
         }
         let is_current = |old: &&Outcome| now < old.valid_until && old.end == chunk.next;
         match self.salvage.outcomes.get(&id).filter(is_current) {
@@ -284,6 +302,14 @@ impl Tiering {
                 // The operator will try again.
                 if is_lost && outcome.doubt.is_some() {
                     self.salvage.urgent = Some(id);
+                }
+                let sure = &mut self.salvage.planned_sure;
+                sure.retain(|id| listed(&replicas.metadata, *id).is_some());
+                match (is_plan, outcome.doubt.is_some()) {
+                    (true, false) => _ = sure.insert(id),
+                    (true, true) => _ = sure.remove(&id),
+                    (false, true) if sure.contains(&id) => return Remains::Unplanned,
+                    (false, _) => {}
                 }
                 Remains::Remnants(outcome.remnants.clone())
             }

@@ -32,6 +32,12 @@ struct Loss {
     is_unrepairable: bool,
     /// When a check last failed.
     checked_at: Mono,
+    /// The number of that check's task.
+    task: u64,
+    /// While a skip is executed: the last task that had begun before.
+    skip_after: Option<u64>,
+    /// A check has ended with an error, which counts once the store is seen to work.
+    has_error: bool,
 }
 
 impl Losses {
@@ -46,6 +52,25 @@ impl Losses {
     /// When a lost object was last found to be lost.
     pub fn checked_at(&self, key: &str) -> Option<Mono> {
         self.by_key.get(key).map(|loss| loss.checked_at)
+    }
+
+    /// Whether a check has failed that began after the execution of the object's skip.
+    pub fn is_confirmed(&self, key: &str) -> bool {
+        let loss = self.by_key.get(key);
+        loss.is_some_and(|loss| loss.skip_after.is_some_and(|after| after < loss.task))
+    }
+
+    /// A skip is planned, so the execution of any earlier one is over.
+    pub fn plan_skip(&mut self, key: &str) {
+        if let Some(loss) = self.by_key.get_mut(key) {
+            loss.skip_after = None;
+        }
+    }
+
+    /// Returns whether this begins the execution of a skip.
+    pub(super) fn begin_skip(&mut self, key: &str, last_task: u64) -> bool {
+        let loss = self.by_key.get_mut(key).filter(|loss| loss.skip_after.is_none());
+        loss.map(|loss| loss.skip_after = Some(last_task)).is_some()
     }
 
     /// The check that has found an object lost. No other can clear the loss.
@@ -89,26 +114,54 @@ impl Losses {
         needed.filter(|loss| !loss.check.object.is_replaceable(view)).filter_map(describe).collect()
     }
 
-    /// Returns whether the loss is new.
+    /// Returns whether the loss is new. `task` is 0 for a check that is not the scrub's own.
     pub fn add(
         &mut self,
         view: View<'_>,
         cx: &mut Context<'_, '_>,
-        check: Check,
+        (task, check): (u64, Check),
         damage: Damage,
     ) -> bool {
+        // The store has answered for a missing or corrupt object, so errors are counted anew.
+        let errors = if matches!(damage, Damage::Unreadable) { check.errors } else { 0 };
+        let check = Check { errors, ..check };
         if let Some(known) = self.by_key.get_mut(&check.object.key()) {
-            known.checked_at = cx.now();
-            known.check.errors = known.check.errors.max(check.errors);
+            (known.check.errors, known.damage, known.checked_at) = (errors, damage, cx.now());
+            (known.task, known.has_error) = (known.task.max(task), false);
             return false;
         } else if !check.object.is_needed(view) {
             return false;
         }
-        let loss = Loss { check, damage, is_unrepairable: false, checked_at: cx.now() };
+        let loss = Loss {
+            check,
+            damage,
+            is_unrepairable: false,
+            checked_at: cx.now(),
+            task,
+            skip_after: None,
+            has_error: false,
+        };
         let warning = &mut self.warnings[usize::from(matches!(check.object, Object::Chunk(..)))];
         warning.report(cx.turn, &loss.describe(view));
         self.by_key.insert(check.object.key(), loss);
         true
+    }
+
+    /// A check has ended with an error.
+    pub(super) fn on_error(&mut self, key: &str) {
+        if let Some(loss) = self.by_key.get_mut(key) {
+            loss.has_error = true;
+        }
+    }
+
+    /// The store has worked in the last round, so missing or corrupt objects can become unreadable.
+    pub(super) fn count_errors(&mut self) {
+        for loss in self.by_key.values_mut() {
+            let counts = std::mem::take(&mut loss.has_error) && !loss.check.is_last_attempt();
+            if counts {
+                loss.check.errors += 1;
+            }
+        }
     }
 
     pub(super) fn remove(&mut self, object: Object) {

@@ -130,6 +130,12 @@ impl Scrub {
         self.queue.extend(self.losses.failed_check(key));
     }
 
+    /// Returns whether this begins the execution of a lost object's skip, which only later checks
+    /// can confirm.
+    pub fn begin_skip(&mut self, key: &str) -> bool {
+        self.losses.begin_skip(key, self.next_task)
+    }
+
     /// Whether a check of an object is queued or in flight.
     pub fn is_checking(&self, object: Object) -> bool {
         self.checks().chain(&self.queue).any(|check| check.object == object)
@@ -180,7 +186,7 @@ impl Scrub {
         result: StoreResult,
     ) -> bool {
         let census = match self.running.remove(&number) {
-            Some(Task::Check(check)) => return self.on_check(view, cx, *check, &result),
+            Some(Task::Check(check)) => return self.on_check(view, cx, (number, *check), &result),
             Some(Task::Slice) => {
                 self.reader.on_store(result).into_iter().for_each(|check| self.enqueue(check));
                 return false;
@@ -225,6 +231,7 @@ impl Scrub {
         }
         if std::mem::replace(&mut self.bytes_read, tasks.counts.bytes_read) < self.bytes_read {
             self.queue.extend(std::mem::take(&mut self.failed).into_values());
+            self.losses.count_errors();
         }
         if is_idle && let Some(request) = self.reader.request(bytes) {
             self.submit(tasks, request, Task::Slice);
@@ -266,7 +273,7 @@ impl Scrub {
         &mut self,
         view: View<'_>,
         cx: &mut Context<'_, '_>,
-        check: Check,
+        (task, check): (u64, Check),
         result: &StoreResult,
     ) -> bool {
         let failed = self.losses.failed_check(&check.object.key());
@@ -281,12 +288,13 @@ impl Scrub {
             Finding::Intact(unread) => self.reader.offer(check.object, unread),
             _ if mutant!(O20, false, true) => {}
             Finding::Suspect(again) => self.enqueue(again),
-            Finding::Lost(damage) => return self.losses.add(view, cx, check, damage),
+            Finding::Lost(damage) => return self.losses.add(view, cx, (task, check), damage),
             Finding::Unknown(again) => {
                 // Otherwise an outage would cost a timeout for every suspect.
                 if check.errors == 0 {
                     self.queue.retain(|other| other.errors > 0);
                 }
+                self.losses.on_error(&check.object.key());
                 self.postpone(again);
             }
         }
@@ -294,11 +302,8 @@ impl Scrub {
     }
 
     fn postpone(&mut self, check: Check) {
-        // The errors of a missing or corrupt object count too, since a skip needs a recent verdict.
-        let key = check.object.key();
-        let is_unreadable = self.losses.failed_check(&key).is_some_and(|own| own.is_last_attempt());
-        if self.failed.len() < CHECKS_MAX && !is_unreadable {
-            let known = self.failed.entry(key).or_insert(check);
+        if self.failed.len() < CHECKS_MAX && !self.losses.has(check.object) {
+            let known = self.failed.entry(check.object.key()).or_insert(check);
             known.errors = known.errors.max(check.errors);
         }
     }
