@@ -118,7 +118,7 @@ def make_jar(release: Release) -> list[Path]:
     shutil.copy(ROOT / "package/THIRD-PARTY-NOTICES", checkout / "package")
     command = ["mvn", "-q", "-B", "-f", "clients/java/pom.xml", "-Denforcer.skip", "package"]
     if subprocess.run(command, cwd=checkout).returncode != 0:
-        raise ReleaseError("Maven failed; it needs a JDK 25 or newer")
+        raise ReleaseError("Maven failed; the jar needs Maven 3.10 and a JDK 25, or newer")
     built = checkout / "target/java" / name
     if not built.exists():
         raise ReleaseError(f"clients/java/pom.xml is not at {VERSION}; run package/version.py")

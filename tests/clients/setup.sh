@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the third-party clients of the interop tests, pinned, in target/clients or the directory
-# named. It needs Python 3.15, Java 25, Node.js 26 and Go 1.27, which are newer than Debian's. Other
-# missing programs, such as Chromium, come from apt, which needs root.
+# named. It needs Python 3.15, Java 25, Maven 3.10, Node.js 26 and Go 1.27, which are newer than
+# Debian's. Other missing programs, such as Chromium, come from apt, which needs root.
 # SeaweedFS, the S3 server, needs micromamba or WEED.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -14,12 +14,11 @@ from_system() { # COMMAND PACKAGE
     { apt-get update -qq && apt-get install -y -qq --no-install-recommends "$2"; } > "$dir/$2.log" 2>&1 ||
         { echo "$1 is missing and could not be installed (see $dir/$2.log): install the package $2" >&2; exit 1; }
 }
-for program in python3 javac node npm go; do
+for program in python3 javac mvn node npm go; do
     command -v $program > /dev/null || { echo "$program is missing: install its latest release" >&2; exit 1; }
 done
 from_system kcat kcat
 from_system chromium chromium
-from_system mvn maven
 from_system curl curl
 "$here/seaweedfs.sh" install > /dev/null
 "$here/venv.sh" "$dir/venv" "$here/requirements.txt"

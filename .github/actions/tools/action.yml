@@ -10,7 +10,7 @@ runs:
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
         apt-get update -qq
         apt-get install -y -qq --no-install-recommends chromium debootstrap iproute2 jq kcat \
-          maven postgresql procps
+          postgresql procps
         rustup toolchain install --no-self-update
     - uses: actions/setup-go@v6
       with: {go-version: stable, cache: false}
@@ -18,8 +18,15 @@ runs:
       with: {node-version: "26"}
     - uses: actions/setup-java@v5
       with: {distribution: temurin, java-version: "25"}
-    - uses: actions/setup-python@v6
-      # The last is the default. chDB needs the first.
-      with: {python-version: "3.14\n3.15"}
     - uses: mamba-org/setup-micromamba@v2
       with: {init-shell: none}
+    # The image's Maven is too old, and so is its glibc for the builds of actions/setup-python.
+    - shell: bash
+      run: |
+        micromamba create --quiet --yes -p /opt/maven -c conda-forge --no-deps "maven>=3.9"
+        ln -s /opt/maven/opt/maven/bin/mvn /usr/local/bin/mvn
+        # The last is the default. chDB needs the first.
+        for version in 3.14 3.15; do
+          micromamba create --quiet --yes -p /opt/python$version -c conda-forge python=$version pip
+          ln -sf /opt/python$version/bin/{python,python3,python$version,pip,pip3} /usr/local/bin
+        done
