@@ -274,7 +274,10 @@ fn a_lost_chunk_fails_the_check_until_it_is_skipped() {
 fn a_skip_rests_on_the_current_state_of_the_chunk() {
     let dir = scratch();
     let [store, aside] = ["store", "aside"].map(|name| dir.path().join(name));
-    let shell = start(&dir.path().join("data"), &url(&store), &[]);
+    // Neither a recovery point's tail nor a frequent scrub must decide the outcome.
+    let keys =
+        ["--set=remote.log.recovery.points=0", "--set=remote.log.manager.task.interval.ms=1000"];
+    let shell = start(&dir.path().join("data"), &url(&store), &keys);
     shell.ok(CREATE);
     upload_singly(&shell, 0..3);
     let chunk = files(&store.join("topics")).remove(1);

@@ -227,8 +227,8 @@ pub(crate) fn skip(
             return Err("the chunk or the controller has changed; run the command again".into());
         }
         Remains::Unchecked => {
-            let why = "the controller must first read the chunk again; if that fails with an error, \
-                       this takes up to three times remote.log.manager.task.interval.ms";
+            let why = "the controller must first read the chunk again; after a read error, \
+                       that takes up to three times remote.log.manager.task.interval.ms";
             return Ok(StoreReply::Waiting { why: why.into() });
         }
         Remains::Unverifiable => {
@@ -237,8 +237,9 @@ pub(crate) fn skip(
             return Ok(StoreReply::Waiting { why: why.into() });
         }
         Remains::Unknown => {
-            let why = "the controller must first search the store for these records".into();
-            return Ok(StoreReply::Waiting { why });
+            let why = "the controller must first search the store for these records; a slow store \
+                       needs a longer --timeout";
+            return Ok(StoreReply::Waiting { why: why.into() });
         }
     };
     match key {

@@ -7,8 +7,11 @@
 //! | a leader of a read-only copy | a chunk that contains it | lists that one instead |
 
 mod search;
+mod skip;
 
-use super::scrub::{Losses, Object};
+pub(crate) use skip::Remains;
+
+use super::scrub::Losses;
 use super::{Tiering, Warning};
 use crate::base::store_status::UNSAFE_SKIP;
 use crate::chunk::{self, Unlisted};
@@ -19,13 +22,11 @@ use crate::replicas::Replicas;
 use crate::replicas::remote::Purpose;
 use crate::seam::store::{StoreRequest, StoreResult};
 use search::Search;
-use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Mono, Offset};
 
 /// The result of a search counts for so many task intervals, and for at least so many ms.
 const VALID: (u64, u64) = (10, 2000);
-/// A skip and its plan need a failed read that is at most so old, ms.
-const CHECKED_MS: u64 = 2000;
 
 /// The searches of a node, one at a time.
 #[derive(Clone, Debug, Default)]
@@ -34,10 +35,7 @@ pub(super) struct Salvage {
     outcomes: BTreeMap<ChunkId, Outcome>,
     /// The chunk for which an operator waits.
     urgent: Option<ChunkId>,
-    /// The chunks that were not known to be lost when their skip was planned.
-    planned_intact: BTreeSet<ChunkId>,
-    /// The lost chunks whose search had left no doubt when their skip was planned.
-    planned_sure: BTreeSet<ChunkId>,
+    plans: skip::Plans,
     /// When the next search may begin, and when the next that repeats an earlier one.
     due: Mono,
     repeat_due: Mono,
@@ -48,6 +46,8 @@ pub(super) struct Salvage {
 enum Step {
     Search(Box<Search>),
     Put(ChunkId, Outcome),
+    /// A search whose result would be outdated.
+    Abandoned,
 }
 
 #[derive(Clone, Debug)]
@@ -60,22 +60,6 @@ struct Outcome {
     /// Why the store may have more records than the remnants.
     doubt: Option<String>,
     is_rebuilt: bool,
-}
-
-/// What the store still has of a chunk that an operator wants to skip.
-pub(crate) enum Remains {
-    /// The search has not ended.
-    Unknown,
-    /// It was lost, and is being read again.
-    Unchecked,
-    /// It was lost, and the controller cannot use its store to see whether it still is.
-    Unverifiable,
-    /// It was lost, and is whole again.
-    Rebuilt,
-    /// It is not known to be lost, or its search has left a doubt, and this controller has planned
-    /// no such skip.
-    Unplanned,
-    Remnants(Vec<Chunk>),
 }
 
 impl Salvage {
@@ -137,6 +121,17 @@ impl Salvage {
         text
     }
 
+    /// Has a chunk searched for anew, whatever was found or is being found.
+    fn restart(&mut self, id: ChunkId, now: Mono) {
+        if let Some(outcome) = self.outcomes.get_mut(&id) {
+            outcome.valid_until = now;
+        }
+        if matches!(&self.running, Some(Step::Search(own)) if (own.place, own.lost.name) == id) {
+            self.running = Some(Step::Abandoned);
+        }
+        self.urgent = Some(id);
+    }
+
     fn begin(&mut self, replicas: &mut Replicas, id: ChunkId, wants_tails: bool) {
         let Some((manifest, lost)) = listed(&replicas.metadata, id) else { return };
         let search = Search::new(id.0, manifest, lost, wants_tails);
@@ -180,6 +175,7 @@ impl Tiering {
                     Err(search::Inconclusive) => {}
                 }
             }
+            Step::Abandoned => {}
             Step::Put(id, outcome) => {
                 let key = id.1.key(id.0);
                 let what = match result {
@@ -241,84 +237,6 @@ impl Tiering {
                 self.salvage.send(replicas, step, StoreRequest::Put { key: name.key(place), body });
             }
             None => self.salvage.finish(id, outcome),
-        }
-    }
-
-    /// On the controller, before the chunk with this offset is skipped. It begins a search if needed.
-    pub fn remains(
-        &mut self,
-        replicas: &Replicas,
-        now: Mono,
-        (topic, index, offset): (&str, i32, u64),
-        is_plan: bool,
-    ) -> Remains {
-        let found = replicas.metadata.topic(topic).and_then(|topic| {
-            let manifest = replicas.metadata.manifest((topic.id, index))?;
-            let chunk = manifest.chunks_from(Offset(offset)).first().filter(|c| !c.is_gap())?;
-            Some(((topic.id, index), *chunk))
-        });
-        let Some((place, chunk)) = found else { return Remains::Remnants(Vec::new()) };
-        let schedule = self.cuts.schedule(replicas);
-        let is_lost = schedule.is_some_and(|own| own.scrub.losses.has(Object::Chunk(place, chunk)));
-        let is_checked =
-            schedule.is_some_and(|own| own.scrub.is_checking(Object::Chunk(place, chunk)));
-        // A new controller knows no losses, and must not take a retried skip for a forced one.
-        let (id, planned) = ((place, chunk.name), &mut self.salvage.planned_intact);
-        planned.retain(|id| listed(&replicas.metadata, *id).is_some());
-        if is_lost {
-            planned.remove(&id);
-        } else if is_plan {
-            planned.insert(id);
-        } else if !planned.contains(&id) {
-            return Remains::Unplanned;
-        }
-        if is_lost && !self.owns_store(replicas, now) {
-            return Remains::Unverifiable;
-        }
-        // This or an older object may have been put back, even just before the command.
-        if let Some(scrub) = self.cuts.scrub_mut().filter(|_| is_lost) {
-            let key = chunk.name.key(place);
-            if is_plan {
-                scrub.losses.plan_skip(&key);
-            } else if scrub.begin_skip(&key)
-                && let Some(outcome) = self.salvage.outcomes.get_mut(&id)
-            {
-                (outcome.valid_until, self.salvage.urgent) = (now, Some(id));
-            }
-            let checked_at = scrub.losses.checked_at(&key);
-            let is_recent = checked_at.is_some_and(|at| now.ms_since(at) <= CHECKED_MS);
-            if !(is_recent && (is_plan || scrub.losses.is_confirmed(&key))) {
-                if !is_checked {
-                    scrub.recheck(&key);
-                }
-                return Remains::Unchecked;
-            }
-        }
-        let is_current = |old: &&Outcome| now < old.valid_until && old.end == chunk.next;
-        match self.salvage.outcomes.get(&id).filter(is_current) {
-            Some(outcome) if outcome.is_rebuilt && !is_lost => Remains::Rebuilt,
-            Some(outcome) if outcome.is_rebuilt && is_checked => Remains::Unknown,
-            Some(outcome) => {
-                // The operator will try again.
-                if is_lost && outcome.doubt.is_some() {
-                    self.salvage.urgent = Some(id);
-                }
-                let sure = &mut self.salvage.planned_sure;
-                sure.retain(|id| listed(&replicas.metadata, *id).is_some());
-                match (is_plan, outcome.doubt.is_some()) {
-                    (true, false) => _ = sure.insert(id),
-                    (true, true) => _ = sure.remove(&id),
-                    (false, true) if sure.contains(&id) => return Remains::Unplanned,
-                    (false, _) => {}
-                }
-                Remains::Remnants(outcome.remnants.clone())
-            }
-            None if is_lost => {
-                self.salvage.urgent = Some(id);
-                Remains::Unknown
-            }
-            // Whatever has records of the gap stays in the store, as left over.
-            None => Remains::Remnants(Vec::new()),
         }
     }
 }

@@ -34,7 +34,7 @@ struct Loss {
     checked_at: Mono,
     /// The number of that check's task.
     task: u64,
-    /// While a skip is executed: the last task that had begun before.
+    /// While a skip is executed: the last task that is too early to confirm it.
     skip_after: Option<u64>,
     /// A check has ended with an error, which counts once the store is seen to work.
     has_error: bool,
@@ -54,12 +54,6 @@ impl Losses {
         self.by_key.get(key).map(|loss| loss.checked_at)
     }
 
-    /// Whether a check has failed that began after the execution of the object's skip.
-    pub fn is_confirmed(&self, key: &str) -> bool {
-        let loss = self.by_key.get(key);
-        loss.is_some_and(|loss| loss.skip_after.is_some_and(|after| after < loss.task))
-    }
-
     /// A skip is planned, so the execution of any earlier one is over.
     pub fn plan_skip(&mut self, key: &str) {
         if let Some(loss) = self.by_key.get_mut(key) {
@@ -67,10 +61,9 @@ impl Losses {
         }
     }
 
-    /// Returns whether this begins the execution of a skip.
-    pub(super) fn begin_skip(&mut self, key: &str, last_task: u64) -> bool {
-        let loss = self.by_key.get_mut(key).filter(|loss| loss.skip_after.is_none());
-        loss.map(|loss| loss.skip_after = Some(last_task)).is_some()
+    pub(super) fn confirms_skip(&mut self, key: &str, last_task: u64) -> bool {
+        let loss = self.by_key.get_mut(key);
+        loss.is_some_and(|loss| *loss.skip_after.get_or_insert(last_task) < loss.task)
     }
 
     /// The check that has found an object lost. No other can clear the loss.

@@ -130,10 +130,10 @@ impl Scrub {
         self.queue.extend(self.losses.failed_check(key));
     }
 
-    /// Returns whether this begins the execution of a lost object's skip, which only later checks
-    /// can confirm.
-    pub fn begin_skip(&mut self, key: &str) -> bool {
-        self.losses.begin_skip(key, self.next_task)
+    /// Whether a check of a lost object has failed that began after the first of these calls since
+    /// its skip was planned.
+    pub fn confirms_skip(&mut self, key: &str) -> bool {
+        self.losses.confirms_skip(key, self.next_task)
     }
 
     /// Whether a check of an object is queued or in flight.
