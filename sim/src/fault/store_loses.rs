@@ -19,7 +19,12 @@ pub const ROW: Row = Row {
         ("what", "\"chunk\"", "chunk, tail, point, claim, heartbeat or everything"),
         ("which", "\"one\"", "one, oldest, newest, all or merged (one whose parts still exist)"),
         ("how", "\"gone\"", "gone, empty, corrupt or unreadable (every read fails)"),
-        ("then", "\"stays\"", "stays, put_back (at its end) or remedied (by `sordini store`)"),
+        (
+            "then",
+            "\"stays\"",
+            "stays, put_back (at its end), remedied (by `sordini store`) or put_back_late \
+             (just before a skip)",
+        ),
     ],
     make,
     draw: |chance| draw(chance).to_string(),
@@ -30,18 +35,24 @@ struct StoreLoses {
     damage: Damage,
     is_put_back: bool,
     is_remedied: bool,
+    is_late: bool,
 }
 
 fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     let what = Kind::ALL[params.choice("what", &Kind::ALL.map(|(name, _)| name))?.unwrap_or(0)].1;
     let damage = Damage::read(params, what)?;
-    let then = params.choice("then", &["stays", "put_back", "remedied"])?;
-    Ok(Arc::new(StoreLoses { damage, is_put_back: then == Some(1), is_remedied: then == Some(2) }))
+    let then = params.choice("then", &["stays", "put_back", "remedied", "put_back_late"])?;
+    let [is_put_back, is_remedied, is_late] = [1, 2, 3].map(|index| then == Some(index));
+    Ok(Arc::new(StoreLoses { damage, is_put_back, is_remedied, is_late }))
 }
 
 fn draw(chance: &mut Chance) -> Table {
     let what = if chance.odds(1, 3) { "chunk" } else { chance.pick(&Kind::ALL).0 };
-    let then = *chance.pick(&["put_back", "remedied", "remedied"]);
+    let then = match chance.below(6) {
+        0 | 1 => "put_back",
+        2..5 => "remedied",
+        _ => "put_back_late",
+    };
     keys!(what = what, then = then).and(Damage::values(chance))
 }
 
@@ -50,7 +61,8 @@ impl Fault for StoreLoses {
         let keys = world.store.damage(self.damage, &mut hit.chance);
         let has_hit = !keys.is_empty();
         world.note_losses(&keys);
-        world.store.is_remedied |= self.is_remedied;
+        world.store.is_remedied |= self.is_remedied || self.is_late;
+        world.store.puts_back_late |= self.is_late;
         if self.is_put_back {
             world.store.to_put_back.insert(hit.n, keys);
         }

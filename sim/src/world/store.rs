@@ -104,6 +104,8 @@ pub struct Store {
     pub(super) ever_listed: BTreeSet<String>,
     /// Whether the operator deals with the losses that outlast the faults.
     pub is_remedied: bool,
+    /// Whether the operator puts each lost chunk back between the preview of its skip and the skip.
+    pub(crate) puts_back_late: bool,
     /// Whether the operator has asked for the other objects of earlier claims to be deleted.
     is_cleaned: bool,
     /// Whether the operator is skipping lost chunks, which lists their parts again.
@@ -161,6 +163,7 @@ impl Store {
             owner: 0,
             ever_listed,
             is_remedied: false,
+            puts_back_late: false,
             is_cleaned: false,
             is_skipping: false,
             snapshots: BTreeMap::new(),

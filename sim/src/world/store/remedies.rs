@@ -16,7 +16,7 @@ use sordini_core::base::store_status::UNSAFE_SKIP;
 use sordini_core::metadata::remote::{Chunk, Owner};
 use sordini_core::metadata::{FeatureLevel, PartitionId};
 
-/// The operator takes so long to react. A skip relies on a check of the last 2 s.
+/// The operator takes so long to react.
 const REACTION: Nanos = 3 * SECOND;
 
 /// Whether `store status` says that a replica waits for this chunk.
@@ -98,6 +98,9 @@ impl World {
             let line = format!("{} --json --timeout 10", remedy.command.unwrap_or_default());
             match remedy.action {
                 Action::MoveStore => return self.move_store(&line, announced),
+                Action::SkipChunk if self.store.puts_back_late => {
+                    said = said.and(self.put_back_and_skip(&line)?);
+                }
                 Action::SkipChunk => {
                     let mut exit = self.command(&format!("{line} --yes"))?;
                     // In a cluster, another replica repairs the corrupt records.
@@ -126,6 +129,22 @@ impl World {
             }
         }
         Ok(said)
+    }
+
+    /// The skip must notice that its chunk is back. Returns the preview, unless it names a loss.
+    fn put_back_and_skip(&mut self, line: &str) -> Result<Option<String>, Failure> {
+        let preview = self.command(&format!("{line} --dry-run"))?;
+        let plan = preview.json();
+        let Some(key) = plan["key"].as_str().filter(|key| self.store.losses.is_lost(key)) else {
+            return Ok(Some(describe(line, &preview)));
+        };
+        self.store.put_back(key);
+        let exit = self.command(&format!("{line} --yes"))?;
+        if exit.code == 0 && exit.json()["key"] == key {
+            let what = format!("the chunk was put back, but {}", describe(line, &exit));
+            return Err(Failure::new(STATEMENTS, what));
+        }
+        Ok(None)
     }
 
     fn move_store(
