@@ -305,7 +305,8 @@ fn a_skip_rests_on_the_current_state_of_the_chunk() {
     // Every read of a link to itself fails.
     std::os::unix::fs::symlink(&chunk, &chunk).expect("linked");
     await_preview("is unreadable");
-    shell.ok("store skip history --offset 1 --yes");
+    assert_fails(shell.run("store skip history --offset 1 --yes", ""), "may lose intact records");
+    shell.ok("store skip history --offset 1 --yes --force");
     assert_eq!(shell.ok(CONSUME), "0\n2\n");
 }
 

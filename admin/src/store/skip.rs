@@ -52,7 +52,9 @@ pub struct SkipArgs {
 pub fn run(args: &SkipArgs) -> Result<()> {
     let mut session = Session::open(&args.broker, "skip the chunk", args.json)?;
     let (topic, partition, offset) = (&args.topic, args.partition, args.offset);
-    let command = |key| StoreCommand::Skip { topic: topic.clone(), partition, offset, key };
+    let needs_proof = !args.force;
+    let command =
+        |key| StoreCommand::Skip { topic: topic.clone(), partition, offset, key, needs_proof };
     let reply = session.run(command(None))?;
     let StoreReply::Chunk { key, range } = reply else {
         bail!("expected a chunk from the controller, got {reply:?}");

@@ -66,10 +66,15 @@ impl Node {
         ctx: &mut TurnContext<'_>,
         command: StoreCommand,
     ) -> (Result<StoreReply, CommandError>, Needs) {
-        if let StoreCommand::Skip { topic, partition, offset, key } = &command {
+        if let StoreCommand::Skip { topic, partition, offset, key, needs_proof } = &command {
             let at = (topic.as_str(), *partition, *offset);
-            let remains =
-                self.maintenance.tiering.remains(&self.replicas, ctx.now.mono, at, key.is_none());
+            let remains = self.maintenance.tiering.remains(
+                &self.replicas,
+                ctx.now.mono,
+                at,
+                key.is_none(),
+                *needs_proof,
+            );
             let (reply, need) =
                 self.propose(ctx, |admin| skip(admin, at, key.as_deref(), &remains));
             if let (Ok(StoreReply::Chunk { range, .. }), Some(_)) = (&reply, key) {

@@ -107,9 +107,7 @@ impl World {
                     let is_stuck = ["lost", "corrupt_on_disk"].map(|key| exit.json()[key] == true);
                     let is_stuck = is_stuck == [true; 2] && !self.scenario.cluster;
                     let is_unread = exit.stderr.contains(UNSAFE_SKIP)
-                        && self.store.losses.failing.iter().any(|key| {
-                            !self.store.listed.1.contains(key) && status.stdout.contains(key)
-                        });
+                        && self.store.losses.failing.iter().any(|key| status.stdout.contains(key));
                     // The majority may need the follower that waits for this chunk.
                     let is_awaited = exit.stderr.contains("has no leader")
                         && exit.json()["key"].as_str().is_some_and(|key| awaits(&status, key));

@@ -2,7 +2,8 @@
 //!
 //! The command is planned, and then polls for its execution. An operator may have put objects back
 //! just before, so the execution needs a new search, which also shows that the store works, and
-//! then another failed read.
+//! then another failed read. Plans are kept by chunk, so concurrent commands share them; only the
+//! request itself says reliably that it is not forced.
 
 use super::{Outcome, listed};
 use crate::maintenance::tiering::Tiering;
@@ -67,7 +68,9 @@ impl Tiering {
         now: Mono,
         (topic, index, offset): (&str, i32, u64),
         is_plan: bool,
+        needs_proof: bool,
     ) -> Remains {
+        let needs_proof = needs_proof && !is_plan;
         let found = replicas.metadata.topic(topic).and_then(|topic| {
             let manifest = replicas.metadata.manifest((topic.id, index))?;
             let chunk = manifest.chunks_from(Offset(offset)).first().filter(|c| !c.is_gap())?;
@@ -82,10 +85,10 @@ impl Tiering {
         if is_lost {
             plans.intact.remove(&id);
             return match self.owns_store(replicas, now) {
-                true => self.remains_of_loss(now, id, chunk, is_plan),
+                true => self.remains_of_loss(now, id, chunk, is_plan, needs_proof),
                 false => Remains::Unverifiable,
             };
-        } else if !plans.may_force(id, is_plan) {
+        } else if !plans.may_force(id, is_plan) || needs_proof {
             return Remains::Unplanned;
         }
         match self.salvage.outcomes.get(&id).filter(|outcome| outcome.is_current(now, chunk)) {
@@ -96,7 +99,14 @@ impl Tiering {
         }
     }
 
-    fn remains_of_loss(&mut self, now: Mono, id: ChunkId, chunk: Chunk, is_plan: bool) -> Remains {
+    fn remains_of_loss(
+        &mut self,
+        now: Mono,
+        id: ChunkId,
+        chunk: Chunk,
+        is_plan: bool,
+        needs_proof: bool,
+    ) -> Remains {
         let (own, scrub) = (&mut self.salvage, self.cuts.scrub_mut().expect("it knows the loss"));
         let plan = own.plans.lost.get(&id).copied();
         match plan {
@@ -127,15 +137,15 @@ impl Tiering {
         if outcome.is_rebuilt && is_checked {
             return Remains::Unknown;
         }
-        let has_doubt = outcome.doubt.is_some();
         // The operator will try again.
-        if has_doubt {
+        if outcome.doubt.is_some() {
             own.urgent = Some(id);
         }
+        let has_doubt = outcome.doubt.is_some() || scrub.losses.is_unreadable(&key);
         if is_plan {
             own.plans.lost.insert(id, Plan { has_doubt, is_executing: false });
             scrub.losses.plan_skip(&key);
-        } else if has_doubt && plan.is_some_and(|plan| !plan.has_doubt) {
+        } else if has_doubt && (needs_proof || plan.is_some_and(|plan| !plan.has_doubt)) {
             return Remains::Unplanned;
         }
         Remains::Remnants(outcome.remnants.clone())

@@ -2,7 +2,7 @@
 
 use super::View;
 use super::check::{Check, Damage, Object};
-use crate::base::store_status::{self, FindingKind};
+use crate::base::store_status::{self, FindingKind, UNSAFE_SKIP};
 use crate::context::Context;
 use crate::maintenance::tiering::cuts::{finding, name_of};
 use crate::maintenance::tiering::{Output, Warning};
@@ -54,6 +54,11 @@ impl Losses {
         self.by_key.get(key).map(|loss| loss.checked_at)
     }
 
+    /// Whether only errors say that an object is lost.
+    pub fn is_unreadable(&self, key: &str) -> bool {
+        self.by_key.get(key).is_some_and(|loss| matches!(loss.damage, Damage::Unreadable))
+    }
+
     /// A skip is planned, so the execution of any earlier one is over.
     pub fn plan_skip(&mut self, key: &str) {
         if let Some(loss) = self.by_key.get_mut(key) {
@@ -101,7 +106,12 @@ impl Losses {
                 return None;
             };
             let (kind, offsets) = (FindingKind::LostChunk, chunk.name.base..chunk.next);
-            let cause = loss.cause() + &remains((place, chunk.name));
+            let mut cause = loss.cause() + &remains((place, chunk.name));
+            if matches!((loss.check.object, loss.damage), (Object::Chunk(..), Damage::Unreadable))
+                && !cause.contains(UNSAFE_SKIP)
+            {
+                cause += &format!("; errors do not prove a loss, so {UNSAFE_SKIP}");
+            }
             finding(view.metadata, kind, place, offsets, cause)
         };
         needed.filter(|loss| !loss.check.object.is_replaceable(view)).filter_map(describe).collect()
