@@ -436,13 +436,18 @@ impl Case<'_> {
     /// It shares no more racks than before, unless a lost node's replica has no better place.
     fn racks(&self, one: &Move, goal: Goal) -> Result<(), String> {
         let (layout, timeline) = (&self.layout, self.timeline);
-        let spread = layout.spread(one.to.iter().copied());
         if goal != Goal::Replication {
-            return match spread < layout.spread(one.from.iter().copied()) {
+            // A replica that must leave its node does not occupy that rack.
+            let stays = |id: &u32| {
+                layout.nodes.get(id).is_some_and(|node| !node.is_lost && !node.is_draining)
+            };
+            let spread = |nodes: &[u32]| layout.spread(nodes.iter().copied().filter(stays));
+            return match spread(&one.to) < spread(&one.from) {
                 true => Err("that puts it in fewer racks".into()),
                 false => Ok(()),
             };
         }
+        let spread = layout.spread(one.to.iter().copied());
         let kept = || one.to.iter().copied().filter(|id| one.from.contains(id));
         let better = layout.nodes.values().find(|node| {
             node.is_open()
