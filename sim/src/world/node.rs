@@ -83,6 +83,8 @@ pub struct Node {
     pub disk_factor: u64,
     /// Until then the disk is busy with what it began while it was slow.
     pub(super) slow_until: Nanos,
+    /// Whether it has logged that a replica lacks space for a batch, since the operator looked.
+    pub(super) asks_for_space: bool,
     /// How many faults hold each lane.
     pub stuck: [u32; 3],
     /// How many faults hold its syncs.
@@ -192,6 +194,7 @@ impl Node {
             clogged_out: 0,
             disk_factor: 1,
             slow_until: 0,
+            asks_for_space: false,
             stuck: [0; 3],
             syncs_stuck: 0,
             workers_stuck: 0,
@@ -357,6 +360,9 @@ const OLDER_CHECKPOINT: &str = "the newest checkpoint is corrupt";
 
 /// A node of a cluster refuses to start with these words if its journal ends in garbage.
 const DAMAGED_END: &str = "the last commit batch of the journal is corrupt";
+
+/// A follower logs this if a batch needs a larger journal file than its disk has space for.
+const NO_SPACE_FOR_BATCH: &str = "so this replica cannot catch up";
 
 impl World {
     /// A process begins on the node's disk as it is. Nothing happens if one is running.
@@ -551,6 +557,9 @@ impl World {
                     fatal = Some(Remedy::Restart);
                 }
                 // No wrong disk is ever admitted here, so only a bug explains a conflict.
+                Fact::Warning(what) if what.contains(NO_SPACE_FOR_BATCH) => {
+                    node.asks_for_space = true
+                }
                 Fact::Warning(what) if what.contains(CONFLICT) && !self.old_disks.has_foreign => {
                     return Err(Failure::new("no_conflict", format!("node {id}: {what}")));
                 }

@@ -1,6 +1,5 @@
 //! Reads every replica's segment files and derived state, for the check `replicas_equal`.
 
-use super::audit::PATIENCE;
 use super::{Node, World};
 use crate::failure::Failure;
 use crate::ledger::replicas::ReplicaState;
@@ -18,7 +17,7 @@ impl World {
         if !self.scenario.cluster {
             return Ok(());
         }
-        self.run_until(PATIENCE, "liveness", "the catch-up of all replicas", World::is_level)?;
+        self.await_with_space("liveness", "the catch-up of all replicas", World::is_level)?;
         self.find_every_voter()?;
         let mut all = Vec::new();
         for (log, replicas) in self.replicas_by_log() {

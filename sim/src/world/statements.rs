@@ -336,10 +336,19 @@ impl World {
         self.nodes.iter().filter(is_full).map(|node| node.id).collect()
     }
 
-    /// Doubles each small disk that is full, if `cluster check` names its node. That no placement
-    /// would have avoided this is a matter for `repair_explained`. Returns whether one has grown.
+    /// Doubles each small disk that is full, if `cluster check` names its node or its log asks for
+    /// that. That no placement would have avoided this is a matter for `repair_explained`. Returns
+    /// whether one has grown.
     pub(crate) fn add_requested_space(&mut self) -> Result<bool, Failure> {
         let (end, mut has_grown) = (self.now + 10 * SECOND, false);
+        for id in 0..self.nodes.len() {
+            let asks = std::mem::take(&mut self.nodes[id].asks_for_space);
+            let platter = &self.nodes[id].platter;
+            if asks && platter.free() < platter.capacity / 4 && self.may_enlarge(&self.nodes[id]) {
+                self.nodes[id].platter.capacity *= 2;
+                has_grown = true;
+            }
+        }
         loop {
             let full = self.exhausted_disks();
             if full.is_empty() || self.now > end {
