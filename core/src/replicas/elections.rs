@@ -85,6 +85,20 @@ impl Elections<'_> {
         hard.epoch.saturating_sub(replicated.led_epoch.max(hard.log_epoch)) % ERA_EPOCHS
     }
 
+    /// Whether this node's last process won the latest election, but could not commit. In a crash
+    /// loop it might otherwise win every election, and never lead long enough to step down.
+    fn crashed_before_committing(self, log: LogId) -> bool {
+        let replicated = &self.successors.partitions.at(log).replicated;
+        let (replica, hard) = (&replicated.replica, replicated.replica.hard());
+        let own =
+            replica.log().history().entries().last().filter(|(epoch, _)| *epoch == hard.epoch);
+        let start = own.map_or(replica.log().end(), |(_, start)| *start);
+        (hard.voted_for, hard.log_epoch) == (Some(replica.me()), hard.epoch)
+            && replicated.led_epoch < hard.epoch
+            && replica.high_watermark() < start
+            && !hard.configuration.is_quorum(|id| id == replica.me())
+    }
+
     fn timing(self, log: LogId, has_quorum: bool) -> Timing {
         let Successors { partitions, peers, health } = self.successors;
         let replica = &partitions.at(log).replicated.replica;
@@ -109,6 +123,9 @@ impl Elections<'_> {
             && !self.transfers.has(log)
             && !self.successors.lacks_links(log);
         let mut delay = if is_fit { 0 } else { UNFIT_TICKS + 2 * slow };
+        if self.crashed_before_committing(log) {
+            delay += UNFIT_TICKS + 2 * slow;
+        }
         if log == LogId::METADATA && hard.log_epoch == 0 && before.clone().next().is_some() {
             delay += FOUNDING_TICKS >> (2 * hard.epoch.min(4));
         }
