@@ -328,10 +328,14 @@ impl World {
     pub(super) fn exhausted_disks(&self) -> Vec<u32> {
         let is_full = |node: &&Node| {
             let (platter, sizes) = (&node.platter, &self.scenario.storage);
+            let is_read_only = node.shard.node().room() == Room::ReadOnly;
+            let needed = sizes.journal.file_bytes + 2 * sizes.reserve_bytes;
+            // A checkpoint can be larger than that.
+            let needed = if is_read_only { needed.max(platter.capacity / 10) } else { needed };
             node.up
                 && self.may_enlarge(node)
-                && (platter.counts.full > 0 || node.shard.node().room() == Room::ReadOnly)
-                && platter.free() < sizes.journal.file_bytes + 2 * sizes.reserve_bytes
+                && (platter.counts.full > 0 || is_read_only)
+                && platter.free() < needed
         };
         self.nodes.iter().filter(is_full).map(|node| node.id).collect()
     }

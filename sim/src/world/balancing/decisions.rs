@@ -441,8 +441,10 @@ impl Case<'_> {
             let stays = |id: &u32| {
                 layout.nodes.get(id).is_some_and(|node| !node.is_lost && !node.is_draining)
             };
-            let spread = |nodes: &[u32]| layout.spread(nodes.iter().copied().filter(stays));
-            return match spread(&one.to) < spread(&one.from) {
+            let staying = |nodes: &[u32]| layout.spread(nodes.iter().copied().filter(stays));
+            // The node may have been marked after the decision, so both counts must fall.
+            let all = |nodes: &[u32]| layout.spread(nodes.iter().copied());
+            return match all(&one.to) < all(&one.from) && staying(&one.to) < staying(&one.from) {
                 true => Err("that puts it in fewer racks".into()),
                 false => Ok(()),
             };
