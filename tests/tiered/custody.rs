@@ -1,6 +1,7 @@
 //! Who may write to a store and delete from it, and `sordini store`.
 
 mod last_copy;
+mod older_skip;
 
 use super::{files, fill, metric, start, url};
 use crate::members::lines;

@@ -31,7 +31,7 @@ pub(super) fn handle(
     let Some(request) = CommandRequest::decode(ApiKey(call.key), call.version, &mut body)? else {
         return Ok(at_once(Err("the command has a value that this node does not know".into())));
     };
-    let served = serve(node, ctx, request);
+    let served = serve(node, ctx, request, false);
     // The controller may run a release without these APIs.
     if matches!(served, Err(Stop::Elsewhere))
         && let Err(why) = node.metadata().require_level(FeatureLevel::COMMAND_APIS, "this API")
@@ -50,7 +50,7 @@ pub(super) fn handle_tagged(
     timeout_ms: i32,
 ) -> Option<Result<Served, Stop>> {
     Some(match CommandRequest::carried_by(ApiKey(call.key), tags, timeout_ms)? {
-        Ok(request) => serve(node, ctx, request),
+        Ok(request) => serve(node, ctx, request, true),
         Err(error) => Ok(at_once(Err(error))),
     })
 }
@@ -59,6 +59,7 @@ fn serve(
     node: &mut Node,
     ctx: &mut TurnContext<'_>,
     CommandRequest { command, credentials, timeout_ms }: CommandRequest,
+    is_tagged: bool,
 ) -> Result<Served, Stop> {
     ctx.request.changes.attribute_to(&command);
     if let Err(error) = check(node, ctx, &command) {
@@ -75,12 +76,12 @@ fn serve(
             return Ok(at_once(Ok(CommandReply::DescribeMirrors(mirrors::describe(node, ctx)))));
         }
         Command::DescribeStore => {
-            let status = node.full_store_status(ctx.now.mono);
+            let status = node.full_store_status(ctx.now.mono, is_tagged);
             return Ok(at_once(Ok(CommandReply::DescribeStore(status))));
         }
         Command::Balance(question) => return Ok(at_once(balance::answer(node, ctx, question))),
         Command::Store(command) => {
-            let (reply, needs) = node.command_store(ctx, command);
+            let (reply, needs) = node.command_store(ctx, command, is_tagged);
             (reply.map(CommandReply::Store), needs)
         }
         Command::Mirror(command) => {

@@ -5,7 +5,7 @@ use crate::base::Needs;
 use crate::base::commands::CommandError;
 use crate::base::store_status::{Finding, FindingKind, StoreCommand, StoreReply, StoreStatus};
 use crate::context::{Stage, TurnContext};
-use crate::maintenance::tiering::skip;
+use crate::maintenance::tiering::{Skipper, skip};
 use crate::metadata::FeatureLevel;
 use crate::peers::frame::StoreView;
 use crate::replicas::{Replicas, Successors};
@@ -41,9 +41,12 @@ impl Node {
         status
     }
 
-    /// The same with the corrupt records of its replicas.
-    pub(crate) fn full_store_status(&self, now: Mono) -> StoreStatus {
+    /// The same with the corrupt records of its replicas. A format 5 command `is_tagged`.
+    pub(crate) fn full_store_status(&self, now: Mono, is_tagged: bool) -> StoreStatus {
         let mut status = self.store_status(now);
+        if is_tagged {
+            self.maintenance.tiering.hide_unproven(&mut status.findings);
+        }
         status.has_tiered_topics = self.metadata().manifests().any(|(_, m)| !m.chunks.is_empty())
             || self.partitions().values().any(|partition| partition.config.tiering.is_enabled);
         let corrupt = self.partitions().values().flat_map(|partition| {
@@ -65,15 +68,23 @@ impl Node {
         &mut self,
         ctx: &mut TurnContext<'_>,
         command: StoreCommand,
+        is_tagged: bool,
     ) -> (Result<StoreReply, CommandError>, Needs) {
         if let StoreCommand::Skip { topic, partition, offset, key, needs_proof } = &command {
             let at = (topic.as_str(), *partition, *offset);
+            let skipper = match (needs_proof, is_tagged) {
+                (true, _) => Skipper::Unforced,
+                (false, false) => Skipper::Forced,
+                // Forwarded requests share a connection.
+                (false, true) if ctx.request.is_forwarded => Skipper::Unforced,
+                (false, true) => Skipper::Older(ctx.request.client.connection),
+            };
             let remains = self.maintenance.tiering.remains(
                 &self.replicas,
                 ctx.now.mono,
                 at,
                 key.is_none(),
-                *needs_proof,
+                skipper,
             );
             let (reply, need) =
                 self.propose(ctx, |admin| skip(admin, at, key.as_deref(), &remains));

@@ -106,6 +106,8 @@ pub struct Store {
     pub is_remedied: bool,
     /// Whether the operator puts each lost chunk back between the preview of its skip and the skip.
     pub(crate) puts_back_late: bool,
+    /// An object that has just been put back, and whose next read still finds nothing.
+    pub(super) not_yet_visible: Option<String>,
     /// Whether the operator has asked for the other objects of earlier claims to be deleted.
     is_cleaned: bool,
     /// Whether the operator is skipping lost chunks, which lists their parts again.
@@ -164,6 +166,7 @@ impl Store {
             ever_listed,
             is_remedied: false,
             puts_back_late: false,
+            not_yet_visible: None,
             is_cleaned: false,
             is_skipping: false,
             snapshots: BTreeMap::new(),
@@ -304,7 +307,9 @@ impl World {
         let life = self.nodes[node as usize].life;
         for op in std::mem::take(&mut self.nodes[node as usize].out.store) {
             trace::add(&mut self.hash, &op);
-            let (id, trouble) = (op.id, self.store.trouble(node));
+            let reads = |hidden: &mut String| matches!(&op.request, StoreRequest::Get { key, .. } if key == hidden);
+            let hidden = self.store.not_yet_visible.take_if(reads).map(|_| Trouble::Missing);
+            let (id, trouble) = (op.id, self.store.trouble(node).or(hidden));
             self.count_store_request(node, &op.request, trouble.is_some());
             let (sent, timeout_ms) = (self.now, op.timeout_ms);
             let flight = |leg| Flight { node, life, id, sent, timeout_ms, leg };

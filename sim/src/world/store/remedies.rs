@@ -129,7 +129,8 @@ impl World {
         Ok(said)
     }
 
-    /// The skip must notice that its chunk is back. Returns the preview, unless it names a loss.
+    /// The skip must notice that its chunk is back, even after one false 404. Returns the preview,
+    /// unless it names a loss.
     fn put_back_and_skip(&mut self, line: &str) -> Result<Option<String>, Failure> {
         let preview = self.command(&format!("{line} --dry-run"))?;
         let plan = preview.json();
@@ -137,7 +138,9 @@ impl World {
             return Ok(Some(describe(line, &preview)));
         };
         self.store.put_back(key);
+        self.store.not_yet_visible = Some(key.into());
         let exit = self.command(&format!("{line} --yes"))?;
+        self.store.not_yet_visible = None;
         if exit.code == 0 && exit.json()["key"] == key {
             let what = format!("the chunk was put back, but {}", describe(line, &exit));
             return Err(Failure::new(STATEMENTS, what));

@@ -9,7 +9,7 @@
 mod search;
 mod skip;
 
-pub(crate) use skip::Remains;
+pub(crate) use skip::{Remains, Skipper};
 
 use super::scrub::Losses;
 use super::{Tiering, Warning};
@@ -221,6 +221,9 @@ impl Tiering {
             chunk::rebuild(&lost, &Vec::from_iter(all), block_bytes)
         });
         outcome.remnants.extend(chunks.iter().filter_map(|one| remnant(metadata, id, one)));
+        if search.is_partial {
+            outcome.doubt = Some("too many older objects may have its records to read all".into());
+        }
         if let Some(key) = search.unread.first() {
             outcome.doubt = Some(format!("{key} may have some of its records, but cannot be read"));
             // An operator may be confirming a skip that was planned with the last result.

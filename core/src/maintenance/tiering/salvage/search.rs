@@ -27,6 +27,8 @@ pub(super) struct Search {
     pub tails: Vec<Unlisted>,
     /// The keys of the objects that were passed over after an error. They may be intact.
     pub unread: Vec<String>,
+    /// Whether a limit has left objects unread that may have offsets of the lost chunk.
+    pub is_partial: bool,
     /// Tails come second, and only if they are wanted.
     is_at_tails: bool,
     wants_tails: bool,
@@ -70,6 +72,7 @@ impl Search {
             chunks,
             tails,
             unread: Vec::new(),
+            is_partial: false,
             is_at_tails: false,
             wants_tails,
             candidates,
@@ -141,10 +144,14 @@ impl Search {
     fn on_page(&mut self, manifest: &Manifest, mut keys: Vec<String>, has_more: bool) -> Step {
         let parse = if self.is_at_tails { ChunkName::parse_tail } else { ChunkName::parse };
         for (_, name) in keys.iter().filter_map(|key| parse(key)) {
-            if name.base >= self.lost.next || self.candidates.len() == CANDIDATES_MAX {
+            if name.base >= self.lost.next {
                 return self.read();
             }
             if manifest.object(name).is_none() {
+                if self.candidates.len() == CANDIDATES_MAX {
+                    self.is_partial = true;
+                    return self.read();
+                }
                 self.candidates.push(name);
             }
             if name.base < self.lost.name.base && self.candidates.len() > EARLIER_MAX {
@@ -190,11 +197,13 @@ impl Search {
 
     fn read(&mut self) -> Step {
         let kept: u64 = self.chunks.iter().chain(&self.tails).map(|one| one.chunk.bytes).sum();
+        let awaits_tails = self.wants_tails && !self.is_at_tails;
         if kept > OBJECT_BYTES_MAX as u64 {
+            self.is_partial |= awaits_tails || !self.candidates.is_empty();
             Step::Done
         } else if !self.candidates.is_empty() {
             Step::Read(BytesMut::new())
-        } else if self.wants_tails && !self.is_at_tails {
+        } else if awaits_tails {
             self.is_at_tails = true;
             Step::List(None)
         } else {
@@ -262,6 +271,49 @@ mod tests {
             let found = parts_found(&|n, ok| if n == at { refused(ok) } else { Ok(ok) });
             assert_eq!(found, (at > 0).then_some(1));
             assert_eq!(parts_found(&|n, ok| if n >= at { refused(ok) } else { Ok(ok) }), None);
+        }
+    }
+
+    /// Searches a store with this many unlisted parts of a lost chunk, each of one record.
+    fn search_among(parts: u64, value_bytes: usize) -> Search {
+        let (place, manifest) = ((TopicId([1; 16]), 0), Manifest::default());
+        let part = |attempt| {
+            let (mut builder, mut batch) =
+                (ChunkBuilder::new(1000), BatchBuilder::new(Codec::None));
+            batch.push(100, None, Some(&vec![0; value_bytes]), &[]);
+            builder.push(batch.build_batch());
+            let name = ChunkName { attempt, ..ChunkName::default() };
+            let (chunk, body) = builder.finish(name, 0, Vec::new());
+            (chunk, Bytes::from(body.concat()))
+        };
+        let parts = Vec::from_iter((0..parts).map(part));
+        let keys = Vec::from_iter(parts.iter().map(|(chunk, _)| chunk.name.key(place)));
+        let lost = Chunk { next: Offset(2), ..parts[0].0 };
+        let mut search = Search::new(place, &manifest, lost, false);
+        while let Some(request) = search.request() {
+            let response = match request {
+                StoreRequest::Get { key, at, len } => {
+                    let body = &parts[keys.iter().position(|one| *one == key).unwrap()].1;
+                    StoreOk::Bytes(body.slice(at as usize..body.len().min((at + len) as usize)))
+                }
+                _ => StoreOk::Keys { keys: keys.clone(), has_more: false },
+            };
+            assert!(search.on_store(&manifest, Ok(response)).is_ok());
+        }
+        search
+    }
+
+    #[test]
+    fn a_search_that_reaches_a_limit_is_partial() {
+        let (most, large) = (CANDIDATES_MAX as u64, OBJECT_BYTES_MAX / 2);
+        for (parts, bytes, expected) in [
+            (most, 1, (CANDIDATES_MAX, false)),
+            (most + 1, 1, (CANDIDATES_MAX, true)),
+            (2, large, (2, false)),
+            (3, large, (2, true)),
+        ] {
+            let search = search_among(parts, bytes);
+            assert_eq!((search.chunks.len(), search.is_partial), expected, "{parts} parts");
         }
     }
 

@@ -2,33 +2,41 @@
 //!
 //! The command is planned, and then polls for its execution. An operator may have put objects back
 //! just before, so the execution needs a new search, which also shows that the store works, and
-//! then another failed read. Plans are kept by chunk, so concurrent commands share them; only the
-//! request itself says reliably that it is not forced.
+//! then two more failed reads.
+//!
+//! A format 5 command does not say whether it is forced. It demands `--force` itself unless the
+//! store's status names the chunk, so it gets no such status after a plan without proof of a loss.
+//! An execution on the connection of that plan must then be forced.
 
 use super::{Outcome, listed};
+use crate::base::store_status::Finding;
+use crate::group::Connection;
 use crate::maintenance::tiering::Tiering;
 use crate::maintenance::tiering::scrub::Object;
 use crate::metadata::remote::{Chunk, ChunkId};
 use crate::replicas::Replicas;
-use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_btree::BTreeMap;
 use sordini_log::{Mono, Offset};
 
 /// A skip and its plan need a failed read that is at most so old, ms.
 const CHECKED_MS: u64 = 2000;
 
+/// Who sends a skip.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Skipper {
+    Unforced,
+    Forced,
+    /// A format 5 command on this connection.
+    Older(Connection),
+}
+
 /// The skips that this node has planned.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Plans {
-    /// The chunks that were not known to be lost.
-    intact: BTreeSet<ChunkId>,
-    lost: BTreeMap<ChunkId, Plan>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Plan {
-    /// Whether the operator was told that the store may have more records.
-    has_doubt: bool,
-    is_executing: bool,
+    /// The chunks whose latest plan had no proof of a loss, and who asked for it.
+    unproven: BTreeMap<ChunkId, Skipper>,
+    /// The chunks that were lost at their latest plan, and whether its execution has begun.
+    lost: BTreeMap<ChunkId, bool>,
 }
 
 /// What the store still has of a chunk that an operator wants to skip.
@@ -47,15 +55,9 @@ pub(crate) enum Remains {
 }
 
 impl Plans {
-    /// Returns whether a chunk that is not known to be lost may be skipped. A new controller knows
-    /// no losses, and a chunk may be back, so no other skip must be taken for a forced one.
-    fn may_force(&mut self, id: ChunkId, is_plan: bool) -> bool {
-        if is_plan {
-            self.intact.insert(id);
-        } else if self.lost.remove(&id).is_some() {
-            self.intact.remove(&id);
-        }
-        self.intact.contains(&id)
+    /// Even a forced skip gives up no more than its plan has shown.
+    fn may_force(&self, id: ChunkId, skipper: Skipper) -> bool {
+        skipper != Skipper::Unforced && self.unproven.get(&id) == Some(&skipper)
     }
 }
 
@@ -68,9 +70,8 @@ impl Tiering {
         now: Mono,
         (topic, index, offset): (&str, i32, u64),
         is_plan: bool,
-        needs_proof: bool,
+        skipper: Skipper,
     ) -> Remains {
-        let needs_proof = needs_proof && !is_plan;
         let found = replicas.metadata.topic(topic).and_then(|topic| {
             let manifest = replicas.metadata.manifest((topic.id, index))?;
             let chunk = manifest.chunks_from(Offset(offset)).first().filter(|c| !c.is_gap())?;
@@ -80,15 +81,17 @@ impl Tiering {
         let (id, object) = ((place, chunk.name), Object::Chunk(place, chunk));
         let is_lost = self.cuts.schedule(replicas).is_some_and(|own| own.scrub.losses.has(object));
         let plans = &mut self.salvage.plans;
-        plans.intact.retain(|id| listed(&replicas.metadata, *id).is_some());
+        plans.unproven.retain(|id, _| listed(&replicas.metadata, *id).is_some());
         plans.lost.retain(|id, _| listed(&replicas.metadata, *id).is_some());
         if is_lost {
-            plans.intact.remove(&id);
             return match self.owns_store(replicas, now) {
-                true => self.remains_of_loss(now, id, chunk, is_plan, needs_proof),
+                true => self.remains_of_loss(now, id, chunk, is_plan, skipper),
                 false => Remains::Unverifiable,
             };
-        } else if !plans.may_force(id, is_plan) || needs_proof {
+        } else if is_plan {
+            plans.lost.remove(&id);
+            plans.unproven.insert(id, skipper);
+        } else if plans.lost.contains_key(&id) || !plans.may_force(id, skipper) {
             return Remains::Unplanned;
         }
         match self.salvage.outcomes.get(&id).filter(|outcome| outcome.is_current(now, chunk)) {
@@ -99,22 +102,29 @@ impl Tiering {
         }
     }
 
+    /// Takes the keys of unproven losses out of the findings for a format 5 command.
+    pub fn hide_unproven(&self, findings: &mut [Finding]) {
+        let plans = self.salvage.plans.unproven.iter();
+        for ((place, name), _) in plans.filter(|(_, by)| matches!(by, Skipper::Older(_))) {
+            let key = name.key(*place);
+            for finding in findings.iter_mut().filter(|one| one.detail.contains(&key)) {
+                finding.detail = finding.detail.replace(&key, "its chunk");
+            }
+        }
+    }
+
     fn remains_of_loss(
         &mut self,
         now: Mono,
         id: ChunkId,
         chunk: Chunk,
         is_plan: bool,
-        needs_proof: bool,
+        skipper: Skipper,
     ) -> Remains {
         let (own, scrub) = (&mut self.salvage, self.cuts.scrub_mut().expect("it knows the loss"));
-        let plan = own.plans.lost.get(&id).copied();
-        match plan {
-            _ if is_plan => {}
-            None => return Remains::Unplanned,
-            Some(plan) if plan.is_executing => {}
-            Some(plan) => {
-                own.plans.lost.insert(id, Plan { is_executing: true, ..plan });
+        if !is_plan {
+            let Some(is_executing) = own.plans.lost.get_mut(&id) else { return Remains::Unplanned };
+            if !std::mem::replace(is_executing, true) {
                 own.restart(id, now);
             }
         }
@@ -143,9 +153,11 @@ impl Tiering {
         }
         let has_doubt = outcome.doubt.is_some() || scrub.losses.is_unreadable(&key);
         if is_plan {
-            own.plans.lost.insert(id, Plan { has_doubt, is_executing: false });
+            own.plans.lost.insert(id, false);
+            own.plans.unproven.remove(&id);
+            own.plans.unproven.extend(has_doubt.then_some((id, skipper)));
             scrub.losses.plan_skip(&key);
-        } else if has_doubt && (needs_proof || plan.is_some_and(|plan| !plan.has_doubt)) {
+        } else if has_doubt && !own.plans.may_force(id, skipper) {
             return Remains::Unplanned;
         }
         Remains::Remnants(outcome.remnants.clone())

@@ -7,7 +7,7 @@ use crate::metadata::{Metadata, PartitionId};
 use crate::seam::store::{StoreErrorKind, StoreOk, StoreRequest, StoreResult};
 
 /// An object counts as lost once so many reads or listings in a row have missed it.
-const STRIKES_MAX: u8 = 2;
+pub(super) const STRIKES_MAX: u8 = 2;
 /// It counts as unreadable once so many reads in a row have ended with another error.
 const ERRORS_MAX: u8 = 3;
 

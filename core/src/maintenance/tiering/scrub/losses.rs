@@ -1,7 +1,7 @@
 //! The objects that are lost, and what becomes of them.
 
 use super::View;
-use super::check::{Check, Damage, Object};
+use super::check::{Check, Damage, Object, STRIKES_MAX};
 use crate::base::store_status::{self, FindingKind, UNSAFE_SKIP};
 use crate::context::Context;
 use crate::maintenance::tiering::cuts::{finding, name_of};
@@ -32,10 +32,10 @@ struct Loss {
     is_unrepairable: bool,
     /// When a check last failed.
     checked_at: Mono,
-    /// The number of that check's task.
-    task: u64,
     /// While a skip is executed: the last task that is too early to confirm it.
     skip_after: Option<u64>,
+    /// How many later tasks have failed.
+    skip_strikes: u8,
     /// A check has ended with an error, which counts once the store is seen to work.
     has_error: bool,
 }
@@ -62,13 +62,14 @@ impl Losses {
     /// A skip is planned, so the execution of any earlier one is over.
     pub fn plan_skip(&mut self, key: &str) {
         if let Some(loss) = self.by_key.get_mut(key) {
-            loss.skip_after = None;
+            (loss.skip_after, loss.skip_strikes) = (None, 0);
         }
     }
 
     pub(super) fn confirms_skip(&mut self, key: &str, last_task: u64) -> bool {
-        let loss = self.by_key.get_mut(key);
-        loss.is_some_and(|loss| *loss.skip_after.get_or_insert(last_task) < loss.task)
+        let Some(loss) = self.by_key.get_mut(key) else { return false };
+        loss.skip_after.get_or_insert(last_task);
+        loss.skip_strikes >= STRIKES_MAX
     }
 
     /// The check that has found an object lost. No other can clear the loss.
@@ -130,7 +131,10 @@ impl Losses {
         let check = Check { errors, ..check };
         if let Some(known) = self.by_key.get_mut(&check.object.key()) {
             (known.check.errors, known.damage, known.checked_at) = (errors, damage, cx.now());
-            (known.task, known.has_error) = (known.task.max(task), false);
+            known.has_error = false;
+            if known.skip_after.is_some_and(|after| after < task) {
+                known.skip_strikes = known.skip_strikes.saturating_add(1);
+            }
             return false;
         } else if !check.object.is_needed(view) {
             return false;
@@ -140,8 +144,8 @@ impl Losses {
             damage,
             is_unrepairable: false,
             checked_at: cx.now(),
-            task,
             skip_after: None,
+            skip_strikes: 0,
             has_error: false,
         };
         let warning = &mut self.warnings[usize::from(matches!(check.object, Object::Chunk(..)))];

@@ -130,8 +130,8 @@ impl Scrub {
         self.queue.extend(self.losses.failed_check(key));
     }
 
-    /// Whether a check of a lost object has failed that began after the first of these calls since
-    /// its skip was planned.
+    /// Whether a lost object has failed as many checks as a new loss needs, counted from the first
+    /// of these calls since its skip was planned.
     pub fn confirms_skip(&mut self, key: &str) -> bool {
         self.losses.confirms_skip(key, self.next_task)
     }
