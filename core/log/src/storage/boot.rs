@@ -501,11 +501,12 @@ fn is_absent(error: &DiskError) -> bool {
     verdict(Purpose::BootRead, error.kind) == Verdict::Absent
 }
 
-/// Why recovery ends with a write or sync that failed.
+/// Why recovery ends with a write, sync or deletion that failed. An outdated checkpoint that stays
+/// could be believed later, although its segments are gone.
 fn unsettled(error: &DiskError) -> String {
     format!(
-        "{error}: cannot sync the recovered data; check the disk for free space and errors, then \
-         restart"
+        "{error}: cannot sync the recovered data; check the disk for free space and errors, and the \
+         permissions of the data directory, then restart"
     )
 }
 

@@ -106,8 +106,9 @@ impl Platter {
                 if matches!(struck, Harm::SyncLies { .. }) {
                     continue; // nobody notices until the power fails
                 }
-                // Recovery must not go on while a rejected checkpoint could come back.
-                let is_fault = struck != Harm::Denied || role == Role::CheckpointNext;
+                // Recovery must not go on while a rejected or outdated checkpoint could come back.
+                let is_fault = struck != Harm::Denied
+                    || matches!(role, Role::CheckpointNext | Role::CheckpointPrevious);
                 self.counts.faults += u64::from(is_fault);
                 self.struck.extend(Some(fault.owner).filter(|owner| *owner != NOBODY));
             }
