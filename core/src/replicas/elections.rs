@@ -85,8 +85,9 @@ impl Elections<'_> {
         hard.epoch.saturating_sub(replicated.led_epoch.max(hard.log_epoch)) % ERA_EPOCHS
     }
 
-    /// Whether this node's last process won the latest election, but could not commit. In a crash
-    /// loop it might otherwise win every election, and never lead long enough to step down.
+    /// Whether this node's last process won the latest election, and stored no sign of a commit. In
+    /// a crash loop it might otherwise win every election, and never lead long enough to step down.
+    /// A data log's stored high watermark lags, so a leader that did commit can wait too.
     fn crashed_before_committing(self, log: LogId) -> bool {
         let replicated = &self.successors.partitions.at(log).replicated;
         let (replica, hard) = (&replicated.replica, replicated.replica.hard());
