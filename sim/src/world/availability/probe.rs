@@ -126,7 +126,11 @@ impl Probe<'_> {
     ) -> Result<Option<T>, Failure> {
         let (began, bound) = (self.world.now, self.world.availability_bound(self.within) + grace);
         self.timeout = TIMEOUT + 20 * self.world.scenario.pace.sync;
+        // A healed disk still has to complete what it began while it was slow.
+        let healthy = self.majority.0.iter().map(|id| &self.world.nodes[*id as usize]);
+        let slow_until = healthy.map(|node| node.slow_until).max().unwrap_or(0);
         loop {
+            let is_fair = self.world.now >= slow_until;
             if !self.is_possible(needs) {
                 self.world.looks.entry(AVAILABLE).or_default().excuses(true);
                 return Ok(None);
@@ -144,7 +148,7 @@ impl Probe<'_> {
                 Err(Miss::Retry(why)) => why,
             };
             self.world.tell_as(Kind::Note, Actor::World, || format!("probe: {what}: {why}"));
-            if self.world.now - began > bound && self.is_possible(needs) {
+            if is_fair && self.world.now - began > bound && self.is_possible(needs) {
                 let (from, to, healthy) = (began / MS, self.world.now / MS, &self.majority.0);
                 let what = format!(
                     "{what} failed from {from} ms to {to} ms, with nodes {healthy:?} healthy: {why}"

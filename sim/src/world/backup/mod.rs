@@ -343,6 +343,8 @@ impl Trial<'_> {
                         break;
                     }
                 }
+                // The next attempt would have yet more to copy.
+                Some((_, true)) if self.machine.was_slow() => self.machine.stop_writers(),
                 Some((_, true)) => {}
                 Some((error, false)) if is_outrun(&error) => self.machine.stop_writers(),
                 Some((error, _))

@@ -28,7 +28,8 @@ impl Layout {
     /// Whether all moves have lost the majority of their replicas, and so need an operator.
     pub(super) fn are_moves_offline(&self) -> bool {
         let mut moving = self.partitions.iter().filter(|one| one.is_moving).peekable();
-        moving.peek().is_some() && moving.all(|one| !has_majority(one, |id| self.runs(id)))
+        let votes = |one: &Placed, id: u32| self.runs(id) && !one.voteless.contains(&id);
+        moving.peek().is_some() && moving.all(|one| !has_majority(one, |id| votes(one, id)))
     }
 
     /// Whether a node could take a replica from another, without crowding a rack.

@@ -54,6 +54,8 @@ pub(super) struct Placed {
     pub name: String,
     pub log: LogId,
     pub replicas: Vec<u32>,
+    /// The replicas that have no vote, such as one whose node has a new disk.
+    pub voteless: Vec<u32>,
     pub leader: Option<u32>,
     pub bytes: u64,
     /// Bytes per second.
@@ -170,16 +172,24 @@ impl World {
             let racks = metadata.configs(&Resource::topic(&topic.name)).get("leader.racks");
             let racks = racks.iter().flat_map(|racks| racks.split(',')).map(str::trim);
             let racks: Vec<String> = racks.filter(|r| !r.is_empty()).map(str::to_owned).collect();
-            partitions.extend(topic.partitions.iter().enumerate().map(|(index, one)| Placed {
-                name: format!("{}-{index}", topic.name),
-                log: one.log,
-                replicas: ids(&one.replicas),
-                leader: self.leader(one.log).map(|leader| leader.id),
-                bytes: timeline.size(one.log, self.now),
-                rate: timeline.rate(one.log, self.now, 2 * SECOND),
-                is_moving: !one.target.is_empty() || !one.members.incoming.is_empty(),
-                is_pinned: is_pinned(metadata, topic),
-                leader_racks: racks.clone(),
+            partitions.extend(topic.partitions.iter().enumerate().map(|(index, one)| {
+                Placed {
+                    name: format!("{}-{index}", topic.name),
+                    log: one.log,
+                    replicas: ids(&one.replicas),
+                    voteless: (one
+                        .replicas
+                        .iter()
+                        .filter(|node| !metadata.has_replica(one, **node)))
+                    .map(|node| node.0 as u32)
+                    .collect(),
+                    leader: self.leader(one.log).map(|leader| leader.id),
+                    bytes: timeline.size(one.log, self.now),
+                    rate: timeline.rate(one.log, self.now, 2 * SECOND),
+                    is_moving: !one.target.is_empty() || !one.members.incoming.is_empty(),
+                    is_pinned: is_pinned(metadata, topic),
+                    leader_racks: racks.clone(),
+                }
             }));
         }
         Some(Layout {
