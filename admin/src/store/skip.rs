@@ -52,9 +52,8 @@ pub struct SkipArgs {
 pub fn run(args: &SkipArgs) -> Result<()> {
     let mut session = Session::open(&args.broker, "skip the chunk", args.json)?;
     let (topic, partition, offset) = (&args.topic, args.partition, args.offset);
-    let needs_proof = !args.force;
-    let command =
-        |key| StoreCommand::Skip { topic: topic.clone(), partition, offset, key, needs_proof };
+    let force = Some(args.force);
+    let command = |key| StoreCommand::Skip { topic: topic.clone(), partition, offset, key, force };
     let reply = session.run(command(None))?;
     let StoreReply::Chunk { key, range } = reply else {
         bail!("expected a chunk from the controller, got {reply:?}");

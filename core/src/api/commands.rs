@@ -81,7 +81,7 @@ fn serve(
         }
         Command::Balance(question) => return Ok(at_once(balance::answer(node, ctx, question))),
         Command::Store(command) => {
-            let (reply, needs) = node.command_store(ctx, command, is_tagged);
+            let (reply, needs) = node.command_store(ctx, command);
             (reply.map(CommandReply::Store), needs)
         }
         Command::Mirror(command) => {

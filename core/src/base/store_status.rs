@@ -176,9 +176,10 @@ pub enum StoreCommand {
     /// Carries out a job's plan. A move takes the local start offset of each partition that lacks
     /// chunks and has a leader, by topic and index.
     Execute { job: u64, local_starts: Vec<(String, i32, u64)> },
-    /// Describes the chunk that has an offset. If `key` is that chunk's, it becomes a gap. With
-    /// `needs_proof`, it must be missing or corrupt, and its search must leave no doubt.
-    Skip { topic: String, partition: i32, offset: u64, key: Option<String>, needs_proof: bool },
+    /// Describes the chunk that has an offset. If `key` is that chunk's, it becomes a gap. Without
+    /// `force`, it must be missing or corrupt, and its search must leave no doubt. Format 5 does
+    /// not send that field.
+    Skip { topic: String, partition: i32, offset: u64, key: Option<String>, force: Option<bool> },
 }
 
 /// The response to a [`StoreCommand`].

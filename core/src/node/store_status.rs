@@ -5,7 +5,7 @@ use crate::base::Needs;
 use crate::base::commands::CommandError;
 use crate::base::store_status::{Finding, FindingKind, StoreCommand, StoreReply, StoreStatus};
 use crate::context::{Stage, TurnContext};
-use crate::maintenance::tiering::{Skipper, skip};
+use crate::maintenance::tiering::{Attempt, Skipper, skip};
 use crate::metadata::FeatureLevel;
 use crate::peers::frame::StoreView;
 use crate::replicas::{Replicas, Successors};
@@ -68,24 +68,26 @@ impl Node {
         &mut self,
         ctx: &mut TurnContext<'_>,
         command: StoreCommand,
-        is_tagged: bool,
     ) -> (Result<StoreReply, CommandError>, Needs) {
-        if let StoreCommand::Skip { topic, partition, offset, key, needs_proof } = &command {
+        if let StoreCommand::Skip { topic, partition, offset, key, force } = &command {
             let at = (topic.as_str(), *partition, *offset);
-            let skipper = match (needs_proof, is_tagged) {
-                (true, _) => Skipper::Unforced,
-                (false, false) => Skipper::Forced,
+            let skipper = match force {
+                Some(true) => Skipper::Forced,
                 // Forwarded requests share a connection.
-                (false, true) if ctx.request.is_forwarded => Skipper::Unforced,
-                (false, true) => Skipper::Older(ctx.request.client.connection),
+                None if !ctx.request.is_forwarded => Skipper::Older(ctx.request.client.connection),
+                _ => Skipper::Unforced,
             };
-            let remains = self.maintenance.tiering.remains(
-                &self.replicas,
-                ctx.now.mono,
-                at,
-                key.is_none(),
-                skipper,
-            );
+            // Only this release's command checks that, since a replica may have the records.
+            let lacks_leader = force.is_none() && {
+                let found = self.metadata().topic(topic).and_then(|it| it.partition(*partition));
+                let (local, peers, listener) = (&self.local, &self.peers, ctx.request.listener);
+                found
+                    .and_then(|it| self.replicas.leader_for(local, peers, it.log, listener))
+                    .is_none()
+            };
+            let attempt = Attempt { skipper, is_plan: key.is_none(), lacks_leader };
+            let remains =
+                self.maintenance.tiering.remains(&self.replicas, ctx.now.mono, at, attempt);
             let (reply, need) =
                 self.propose(ctx, |admin| skip(admin, at, key.as_deref(), &remains));
             if let (Ok(StoreReply::Chunk { range, .. }), Some(_)) = (&reply, key) {

@@ -19,7 +19,7 @@ const NO_POINTS: &str = "--set=remote.log.recovery.points=0";
 const READ_ONLY: &str = "--set=remote.log.storage.read.only=true";
 
 /// Without the temporary files of uploads.
-fn chunks(store: &Path) -> Vec<PathBuf> {
+pub(super) fn chunks(store: &Path) -> Vec<PathBuf> {
     let mut all = files(&store.join("topics"));
     all.retain(|path| !path.to_string_lossy().contains(".sordini-upload#"));
     all

@@ -36,6 +36,7 @@ scalars! {
     i64 => i64: |n| n, n;
     u64 => i64: |n| n as i64, n as u64;
     [u8; 16] => Uuid: |id| Uuid(id), id.0;
+    Option<bool> => bool: |flag| flag == Some(true), Some(flag);
     Option<i32> => i32: |n| n.unwrap_or(-1), (n >= 0).then_some(n);
     Option<u64> => i64: |n| n.map_or(-1, |n| n.min(i64::MAX as u64) as i64), u64::try_from(n).ok();
 }

@@ -129,8 +129,8 @@ commands! {
         Store(StoreCommand::Poll { job });
     ExecuteStoreJobRequest ExecuteStoreJobResponse [job local_starts]
         Store(StoreCommand::Execute { job, local_starts });
-    SkipChunkRequest SkipChunkResponse [topic partition offset key needs_proof]
-        Store(StoreCommand::Skip { topic, partition, offset, key, needs_proof });
+    SkipChunkRequest SkipChunkResponse [topic partition offset key force]
+        Store(StoreCommand::Skip { topic, partition, offset, key, force });
     DescribeBalancerRequest DescribeBalancerResponse []
         Balance(BalanceRequest::Status);
     DescribeBalanceHistoryRequest DescribeBalanceHistoryResponse []

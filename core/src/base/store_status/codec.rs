@@ -336,7 +336,7 @@ enums! {
         1 PlanClean {}
         2 Poll { job }
         3 Execute { job, local_starts }
-        4 Skip { topic, partition, offset, key; needs_proof }
+        4 Skip { topic, partition, offset, key; force }
     }
     StoreReply {
         0 Working { job, done, total }

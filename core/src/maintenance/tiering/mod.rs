@@ -21,7 +21,7 @@ mod upload;
 mod verdict;
 
 pub(crate) use custody::skip;
-pub(crate) use salvage::Skipper;
+pub(crate) use salvage::{Attempt, Skipper};
 
 use crate::base::commands::CommandError;
 use crate::base::scan::Periodic;

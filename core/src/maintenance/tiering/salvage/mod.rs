@@ -9,7 +9,7 @@
 mod search;
 mod skip;
 
-pub(crate) use skip::{Remains, Skipper};
+pub(crate) use skip::{Attempt, Remains, Skipper};
 
 use super::scrub::Losses;
 use super::{Tiering, Warning};

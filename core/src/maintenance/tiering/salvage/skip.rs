@@ -30,6 +30,15 @@ pub(crate) enum Skipper {
     Older(Connection),
 }
 
+/// One request of a skip.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Attempt {
+    pub skipper: Skipper,
+    pub is_plan: bool,
+    /// Whether it needs `--force` because its partition has no leader.
+    pub lacks_leader: bool,
+}
+
 /// The skips that this node has planned.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Plans {
@@ -69,8 +78,7 @@ impl Tiering {
         replicas: &Replicas,
         now: Mono,
         (topic, index, offset): (&str, i32, u64),
-        is_plan: bool,
-        skipper: Skipper,
+        attempt @ Attempt { skipper, is_plan, .. }: Attempt,
     ) -> Remains {
         let found = replicas.metadata.topic(topic).and_then(|topic| {
             let manifest = replicas.metadata.manifest((topic.id, index))?;
@@ -85,7 +93,7 @@ impl Tiering {
         plans.lost.retain(|id, _| listed(&replicas.metadata, *id).is_some());
         if is_lost {
             return match self.owns_store(replicas, now) {
-                true => self.remains_of_loss(now, id, chunk, is_plan, skipper),
+                true => self.remains_of_loss(now, id, chunk, attempt),
                 false => Remains::Unverifiable,
             };
         } else if is_plan {
@@ -118,8 +126,7 @@ impl Tiering {
         now: Mono,
         id: ChunkId,
         chunk: Chunk,
-        is_plan: bool,
-        skipper: Skipper,
+        Attempt { skipper, is_plan, lacks_leader }: Attempt,
     ) -> Remains {
         let (own, scrub) = (&mut self.salvage, self.cuts.scrub_mut().expect("it knows the loss"));
         if !is_plan {
@@ -151,7 +158,7 @@ impl Tiering {
         if outcome.doubt.is_some() {
             own.urgent = Some(id);
         }
-        let has_doubt = outcome.doubt.is_some() || scrub.losses.is_unreadable(&key);
+        let has_doubt = outcome.doubt.is_some() || scrub.losses.is_unreadable(&key) || lacks_leader;
         if is_plan {
             own.plans.lost.insert(id, false);
             own.plans.unproven.remove(&id);

@@ -162,7 +162,7 @@ commands! {
         partition: i32 [0+];
         offset: i64 [0+];
         key: Option<Str> [0+];
-        needs_proof: bool [0+];
+        force: bool [0+];
     }
 
     /// Describes the nodes' load and the unmet goals.
