@@ -22,7 +22,7 @@ Examples:
 
 `sordini store status` lists the lost chunks. Consumers pass over the skipped offsets as over
 compacted ones, and may see only part of a transaction. Records that older chunks still have are
-kept.";
+kept. The chunk itself is deleted, also if it returns later: first rule out an unmounted volume.";
 
 /// `sordini store skip`
 #[derive(Args, Debug)]
