@@ -45,6 +45,9 @@ use takeover::Announced;
 
 /// The check of the offsets that a backup reports as deleted during it.
 const OUTRUN: &str = "shortfall_true";
+/// The writers stop once they have sent so many records during one backup. Where they are much
+/// faster than the copy, each further backup would take many times longer than the last.
+const BACKLOG_MAX: u64 = 2000;
 /// The new data directory.
 const TARGET: &str = "/new";
 /// A directory that looks like a log's, and is the operator's.
@@ -328,7 +331,13 @@ impl Trial<'_> {
             let disks = || self.world(|w| w.nodes.iter().map(|n| n.platter.capacity).collect());
             let sizes: Vec<u64> = disks();
             let has_grown = || disks().iter().zip(&sizes).any(|(now, before)| now > before);
-            match self.attempt(run < runs, &|| self.back_up_once(dir))? {
+            let sent = || self.world(|world| world.ledger.tally.records[0]);
+            let sent_before = sent();
+            let outcome = self.attempt(run < runs, &|| self.back_up_once(dir))?;
+            if sent() - sent_before > BACKLOG_MAX {
+                self.machine.stop_writers();
+            }
+            match outcome {
                 None => {
                     *promise = now;
                     if !std::mem::replace(&mut has_backup, true) {
@@ -343,8 +352,6 @@ impl Trial<'_> {
                         break;
                     }
                 }
-                // The next attempt would have yet more to copy.
-                Some((_, true)) if self.machine.was_slow() => self.machine.stop_writers(),
                 Some((_, true)) => {}
                 Some((error, false)) if is_outrun(&error) => self.machine.stop_writers(),
                 Some((error, _))
