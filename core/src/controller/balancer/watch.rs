@@ -47,6 +47,11 @@ impl Seen {
         self.healthy_since.is_some_and(|since| now.ms_since(since) >= ms)
     }
 
+    /// Whether its disk or its workers complete nothing.
+    pub fn is_hung(&self) -> bool {
+        self.condition == Some(Condition::Stalled)
+    }
+
     fn service(&self, count: Count, is_lost: bool, is_hung: bool) -> Service {
         // Moving some replicas of a lost node away must not make it look recovered.
         let tolerated = if is_lost { 0 } else { count.voters / 2 };

@@ -124,6 +124,8 @@ pub struct Partition {
     /// Whether its copy or rebuild stands still, and whether corrupt records are the cause.
     pub is_stalled: bool,
     pub is_corrupt: bool,
+    /// Its leader, if that node's disk or workers hang.
+    pub hung_leader: Option<NodeId>,
     /// A voter that stores nothing, if its reassignment lacks a quorum without it.
     pub awaits: Option<NodeId>,
     /// From [`Planner::add_leader_racks`]; 0 for any rack.

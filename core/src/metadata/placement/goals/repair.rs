@@ -93,7 +93,8 @@ impl Planner {
         let Some(&(from, _)) = slowest else { return };
         let goal = facts.reason.goal().unwrap_or(Goal::Replication);
         let obstacle = if facts.is_corrupt { Obstacle::Corrupt } else { Obstacle::Stalled };
-        mutant!(Z09, self.block(goal, obstacle, Some(from), Some(p)), ());
+        let hung = facts.hung_leader.and_then(|id| self.layout.index(id));
+        mutant!(Z09, self.block(goal, obstacle, hung.or(Some(from)), Some(p)), ());
         // No other target would get past corrupt records.
         let stays = facts.is_corrupt || matches!(facts.reason, Reason::Operator | Reason::Other);
         if stays || facts.is_resting || !facts.is_cancellable || self.layout.departs(from) {
@@ -102,6 +103,10 @@ impl Planner {
         let cause = Cause::Stalled(self.layout.nodes[from].id);
         if goal == Goal::ReplicaLoad {
             self.plan(p, &running.replicas, Reason::Cancelled, cause);
+            return;
+        }
+        // Another target would have the same source.
+        if hung.is_some() {
             return;
         }
         let now = self.layout.neighbours(&replicas, from, from);
