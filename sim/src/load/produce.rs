@@ -156,6 +156,9 @@ struct Batch {
     leader: Option<u32>,
     /// Whether a later batch may have gone to another broker in a way that real clients avoid.
     is_misrouted: bool,
+    /// Whether a later batch was accepted at sequence 0. Real producers begin there, so no broker
+    /// can tell that it has predecessors.
+    precedes_wrap: bool,
 }
 
 /// What a record of this load has besides the rest of its value: its number, lengths and times. Far more than there is, so that the
@@ -284,6 +287,7 @@ impl Load for Produce {
             is_behind: false,
             leader: None,
             is_misrouted: false,
+            precedes_wrap: false,
         };
         for (n, id) in ids.iter().enumerate() {
             ctx.ledger.date(*id, batch.time(n), ctx.wall_ms);
@@ -495,6 +499,10 @@ impl Produce {
                 let (count, append_ms) = (batch.lens.len() as u64, answer.log_append_time_ms);
                 ctx.ledger.stamped(batch.first, count, append_ms, ctx.wall_ms)?;
                 self.known[batch.part.partition as usize] = true;
+                if batch.sequence == 0 && batch.is_early {
+                    let earlier = self.held.iter_mut().filter(|held| held.part == batch.part);
+                    earlier.for_each(|held| held.precedes_wrap = true);
+                }
                 Outcome::Success
             }
             // Behind a gap, as it had to be.
@@ -609,6 +617,8 @@ impl Produce {
             Some("a first batch that was overtaken after a bit flip")
         } else if !self.retries {
             Some("a sequence gap after a batch that was not retried")
+        } else if batch.precedes_wrap {
+            Some("a first batch that was overtaken by one at sequence 0")
         } else if batch.is_misrouted {
             Some("a first batch that was overtaken on another route")
         } else {
@@ -664,6 +674,7 @@ impl Produce {
             batch.sequence = *next;
             *next = later(*next, batch.lens.len() as i32);
             (batch.stale, batch.is_misrouted, batch.bytes) = (false, false, None);
+            batch.precedes_wrap = false;
         }
     }
 }

@@ -452,6 +452,11 @@ impl Reader {
             } else if let Some(end) =
                 lost_until.filter(|_| data.error_code == ErrorCode::KAFKA_STORAGE_ERROR.0)
             {
+                // The last records of a lost chunk may have been uploaded again.
+                let manifest = world.nodes[node as usize].shard.node().metadata().manifest(key);
+                let chunks = manifest.map_or(&[][..], |all| all.chunks_from(Offset(before)));
+                let failed = chunks.iter().find(|chunk| !chunk.is_gap());
+                let end = failed.map_or(end, |chunk| chunk.next.0.min(end));
                 self.log.refused.push(before..end);
                 self.skip_to(end);
             } else if data.error_code == ErrorCode::NONE.0 {

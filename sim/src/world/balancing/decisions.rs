@@ -347,8 +347,16 @@ impl Case<'_> {
         };
         let is_settled = self.timeline.changed_at() + 2 * SECOND < one.at;
         for id in one.added().filter(|_| is_settled) {
+            // A running copy that gets a more urgent goal at this moment is no new load.
+            let was_running = |other: &Move| {
+                let earlier = self.before.own_running().find(|earlier| earlier.log == other.log);
+                earlier.is_some_and(|earlier| {
+                    earlier.reason.goal() != Some(goal) && earlier.added().any(|to| to == id)
+                })
+            };
             let copies = after.own_running().filter(|other| {
                 other.added().any(|to| to == id)
+                    && !was_running(other)
                     && self.world.leader(other.log).is_some()
                     && 2 * other.from.iter().filter(stores).count() > other.from.len()
                     && other.reason.goal() == Some(goal)
