@@ -148,6 +148,7 @@ fn a_stalled_copy_is_reported_and_tries_another_target() {
     let rows: &[Row] = &[
         ("plain", |_| (), "412 lost_node, stalled"),
         ("just redirected", |c| c.facts.is_resting = true, "stalled"),
+        ("a hung leader", |c| c.facts.hung_leader = Some(NodeId(1)), "stalled"),
         ("no other node", |c| _ = c.set(4, State::Down), "stalled"),
         ("corrupt", |c| c.facts.is_corrupt = true, "corrupt"),
         ("an operator's", |c| c.facts.reason = Reason::Operator, "stalled"),
