@@ -95,14 +95,14 @@ impl View<'_> {
             partition: String::new(),
             count: 1,
             detail: match node.filter(|node| self.replicas.health.awaiting_chunks.contains(node)) {
-                Some(node) if obstacle == Obstacle::Lagging => text::awaits_chunks(node),
-                Some(node) if obstacle == Obstacle::Stalled => text::copy_awaits_chunks(node),
                 _ if let Some(node) = node
                     && obstacle == Obstacle::Stalled
-                    && self.balancer.watch.of(node).is_hung() =>
+                    && self.balancer.watch.of(node).is_hung =>
                 {
                     text::copy_hangs(node)
                 }
+                Some(node) if obstacle == Obstacle::Lagging => text::awaits_chunks(node),
+                Some(node) if obstacle == Obstacle::Stalled => text::copy_awaits_chunks(node),
                 _ => match self.replicas.health.keeping_removed.first() {
                     Some(keeping) if (goal, obstacle) == (Goal::Replication, Obstacle::NoNode) => {
                         text::closed_for_chunks(*keeping)

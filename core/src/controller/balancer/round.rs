@@ -281,7 +281,7 @@ impl Round {
             awaits: view.awaited_voter(partition),
             is_stalled,
             is_corrupt: is_stalled && load.is_corrupt,
-            hung_leader: leader.filter(|node| view.balancer.watch.of(*node).is_hung()),
+            hung_leader: leader.filter(|node| view.balancer.watch.of(*node).is_hung),
             bytes: measure.is_known.then_some(load.bytes),
             leader_rate: load.rate_in + load.rate_out,
             request_rate: load.requests,

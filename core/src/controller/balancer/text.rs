@@ -87,8 +87,7 @@ pub(super) fn closed_for_chunks(node: NodeId) -> String {
 /// For a copy whose source or target hangs.
 pub(super) fn copy_hangs(node: NodeId) -> String {
     format!(
-        "a copy from or to node {} makes no progress, since that node's disk or workers hang. \
-         Check its disk and CPU",
+        "the copy depends on node {}, whose disk or workers hang. Check its disk and CPU",
         node.0
     )
 }

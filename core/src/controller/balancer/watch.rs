@@ -34,6 +34,8 @@ pub(super) struct Seen {
     /// Its disappearances without a shutdown.
     pub outages: Episodes,
     pub absence: Absence,
+    /// Whether its disk or its workers complete nothing.
+    pub is_hung: bool,
     #[allow(dead_code)] // only a planted bug reads it
     pub has_been_down: bool,
 }
@@ -45,11 +47,6 @@ impl Seen {
 
     pub fn is_healthy_for(&self, now: Mono, ms: u64) -> bool {
         self.healthy_since.is_some_and(|since| now.ms_since(since) >= ms)
-    }
-
-    /// Whether its disk or its workers complete nothing.
-    pub fn is_hung(&self) -> bool {
-        self.condition == Some(Condition::Stalled)
     }
 
     fn service(&self, count: Count, is_lost: bool, is_hung: bool) -> Service {
@@ -137,6 +134,7 @@ impl Watch {
                 false => self.census.of(node),
             };
             let service = seen.service(count, is_lost, reports.is_hung(node));
+            seen.is_hung = service == Service::Stalled;
             seen.absence.advance(service, watched_ms, config.absence_ms(), config.cooldown_ms);
         }
     }

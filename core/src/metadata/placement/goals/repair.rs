@@ -59,6 +59,7 @@ impl Planner {
             None => full.filter(|_| is_required),
         };
         let awaited = facts.awaits.and_then(|id| layout.index(id));
+        let hung = facts.hung_leader.and_then(|id| layout.index(id));
         if let Some(cause) = cause {
             for (node, lacking) in &running.copies {
                 let reserved = self.layout.with_growth(&facts, *lacking);
@@ -68,6 +69,9 @@ impl Planner {
             self.plan(p, &running.replicas, Reason::Cancelled, cause);
         } else if facts.is_stalled && facts.has_leader {
             self.review_stalled(p, &running, percent);
+        } else if hung.is_some() && !running.copies.is_empty() {
+            // A copy to a new target counts as stalled only after a while.
+            self.block(goal.unwrap_or(Goal::Replication), Obstacle::Stalled, hung, Some(p));
         } else if !facts.has_leader && dead.is_some() {
             self.block(Goal::Replication, Obstacle::NoLeader, dead, Some(p));
         } else if let Some(goal) = goal.filter(|_| facts.is_outrun || !facts.has_leader) {
@@ -93,6 +97,7 @@ impl Planner {
         let Some(&(from, _)) = slowest else { return };
         let goal = facts.reason.goal().unwrap_or(Goal::Replication);
         let obstacle = if facts.is_corrupt { Obstacle::Corrupt } else { Obstacle::Stalled };
+        // A hung leader is the likelier cause, but may still be able to send to another target.
         let hung = facts.hung_leader.and_then(|id| self.layout.index(id));
         mutant!(Z09, self.block(goal, obstacle, hung.or(Some(from)), Some(p)), ());
         // No other target would get past corrupt records.
@@ -103,10 +108,6 @@ impl Planner {
         let cause = Cause::Stalled(self.layout.nodes[from].id);
         if goal == Goal::ReplicaLoad {
             self.plan(p, &running.replicas, Reason::Cancelled, cause);
-            return;
-        }
-        // Another target would have the same source.
-        if hung.is_some() {
             return;
         }
         let now = self.layout.neighbours(&replicas, from, from);

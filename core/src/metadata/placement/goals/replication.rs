@@ -240,6 +240,8 @@ impl Planner {
             Partition { is_stalled: true, .. } => Obstacle::Stalled,
             _ => Obstacle::Lagging,
         };
+        let hung = entry.facts.hung_leader.filter(|_| obstacle == Obstacle::Stalled);
+        let node = hung.and_then(|id| layout.index(id)).or(node);
         self.block(Goal::Replication, obstacle, node, Some(p));
     }
 }

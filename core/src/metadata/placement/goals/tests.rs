@@ -60,8 +60,8 @@ impl Cluster {
         self
     }
 
-    /// The targets, the obstacles and the nodes that offload. It plans in the smallest slices.
-    fn plan(self) -> String {
+    /// It plans in the smallest slices.
+    fn outcome(self) -> Outcome {
         let mut planner = Planner::new(self.rules, self.nodes);
         let lacking = Vec::from_iter(self.target.first().map(|node| (*node, 50)));
         for _ in 0..self.partitions {
@@ -71,6 +71,12 @@ impl Cluster {
         let whole = planner.clone().finish();
         let outcome = std::iter::repeat_with(|| planner.advance(&mut 1)).flatten().next().unwrap();
         assert_eq!(outcome.steps, whole.steps);
+        outcome
+    }
+
+    /// The targets, the obstacles and the nodes that offload.
+    fn plan(self) -> String {
+        let outcome = self.outcome();
         let step = |step: &Step| {
             let nodes: String = step.to.iter().map(|node| node.0.to_string()).collect();
             format!("{nodes} {}", step.reason.name())
@@ -148,7 +154,7 @@ fn a_stalled_copy_is_reported_and_tries_another_target() {
     let rows: &[Row] = &[
         ("plain", |_| (), "412 lost_node, stalled"),
         ("just redirected", |c| c.facts.is_resting = true, "stalled"),
-        ("a hung leader", |c| c.facts.hung_leader = Some(NodeId(1)), "stalled"),
+        ("a hung leader", |c| c.facts.hung_leader = Some(NodeId(1)), "412 lost_node, stalled"),
         ("no other node", |c| _ = c.set(4, State::Down), "stalled"),
         ("corrupt", |c| c.facts.is_corrupt = true, "corrupt"),
         ("an operator's", |c| c.facts.reason = Reason::Operator, "stalled"),
@@ -229,6 +235,22 @@ fn a_decommission_that_loses_its_quorum_is_reported() {
         (c.facts.reason, c.facts.has_leader) = (Reason::Decommission, false);
     };
     check(prepare, rows);
+}
+
+#[test]
+fn a_hung_leader_is_named_as_the_obstacle_of_its_copies() {
+    for (is_moving, is_stalled) in [(true, true), (true, false), (false, true)] {
+        let mut c = Cluster::new();
+        (c.facts.hung_leader, c.facts.is_stalled) = (Some(NodeId(1)), is_stalled);
+        if is_moving {
+            c.set(0, State::Lost).target = [3, 1, 2].map(NodeId).into();
+            c.facts.reason = Reason::LostNode;
+        } else {
+            c.facts.lagging = Some(NodeId(2));
+        }
+        let blocked = Vec::from_iter(c.outcome().blocked.keys().copied());
+        assert_eq!(blocked, [(Goal::Replication, Obstacle::Stalled, Some(NodeId(1)))]);
+    }
 }
 
 #[test]
