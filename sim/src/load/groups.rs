@@ -416,6 +416,8 @@ impl Member {
                 self.stage = Stage::Lost;
                 return Ok(Outcome::Unknown(code));
             }
+            // As in Kafka, the coordinator may learn of a topic later than the group's leader.
+            3 if ctx.is_retriable(asked, code) => return Ok(Outcome::Unknown(code)),
             // Another generation, which it is in, or is not.
             22 | 27 => {}
             25 | 69 | 82 => {
