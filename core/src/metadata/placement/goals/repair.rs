@@ -69,9 +69,6 @@ impl Planner {
             self.plan(p, &running.replicas, Reason::Cancelled, cause);
         } else if facts.is_stalled && facts.has_leader {
             self.review_stalled(p, &running, percent);
-        } else if hung.is_some() && !running.copies.is_empty() {
-            // A copy to a new target counts as stalled only after a while.
-            self.block(goal.unwrap_or(Goal::Replication), Obstacle::Stalled, hung, Some(p));
         } else if !facts.has_leader && dead.is_some() {
             self.block(Goal::Replication, Obstacle::NoLeader, dead, Some(p));
         } else if let Some(goal) = goal.filter(|_| facts.is_outrun || !facts.has_leader) {
@@ -83,6 +80,10 @@ impl Planner {
             if let Some((node, _)) = running.copies.iter().find(is_over) {
                 self.block(Goal::DiskSpace, Obstacle::NoSpace, Some(*node), Some(p));
             }
+        }
+        // A copy to a new target counts as stalled only after a while.
+        if hung.is_some() && cause.is_none() && !facts.is_stalled && !running.copies.is_empty() {
+            self.block(goal.unwrap_or(Goal::Replication), Obstacle::Stalled, hung, Some(p));
         }
         // Neither a cancellation nor another target gets past that.
         if awaited.is_some() {
@@ -98,7 +99,8 @@ impl Planner {
         let goal = facts.reason.goal().unwrap_or(Goal::Replication);
         let obstacle = if facts.is_corrupt { Obstacle::Corrupt } else { Obstacle::Stalled };
         // A hung leader is the likelier cause, but may still be able to send to another target.
-        let hung = facts.hung_leader.and_then(|id| self.layout.index(id));
+        let hung = facts.hung_leader.filter(|_| !facts.is_corrupt);
+        let hung = hung.and_then(|id| self.layout.index(id));
         mutant!(Z09, self.block(goal, obstacle, hung.or(Some(from)), Some(p)), ());
         // No other target would get past corrupt records.
         let stays = facts.is_corrupt || matches!(facts.reason, Reason::Operator | Reason::Other);

@@ -254,6 +254,22 @@ fn a_hung_leader_is_named_as_the_obstacle_of_its_copies() {
 }
 
 #[test]
+fn a_hung_leader_hides_no_other_obstacle() {
+    let blocked = |change: fn(&mut Cluster)| {
+        let mut c = Cluster::new();
+        c.set(0, State::Lost).target = [3, 1, 2].map(NodeId).into();
+        (c.facts.hung_leader, c.facts.reason) = (Some(NodeId(1)), Reason::LostNode);
+        change(&mut c);
+        Vec::from_iter(c.outcome().blocked.keys().map(|(_, obstacle, node)| (*obstacle, *node)))
+    };
+    let outrun = blocked(|c| c.facts.is_outrun = true);
+    assert!(outrun.contains(&(Obstacle::Outrun, None)), "{outrun:?}");
+    assert!(outrun.contains(&(Obstacle::Stalled, Some(NodeId(1)))), "{outrun:?}");
+    let corrupt = blocked(|c| (c.facts.is_stalled, c.facts.is_corrupt) = (true, true));
+    assert_eq!(corrupt, [(Obstacle::Corrupt, Some(NodeId(3)))]);
+}
+
+#[test]
 fn a_degraded_partition_without_a_move_is_reported() {
     let rows: &[Row] = &[
         ("behind", |_| (), "lagging"),
