@@ -272,6 +272,35 @@ fn a_lost_chunk_fails_the_check_until_it_is_skipped() {
 }
 
 #[test]
+fn a_lost_chunk_outlives_its_skip_but_a_forced_skip_deletes_an_intact_one() {
+    let dir = scratch();
+    let [data, store] = ["data", "store"].map(|name| dir.path().join(name));
+    let keys = ["--set=remote.log.recovery.points=0"];
+    let shell = start(&data, &url(&store), &keys);
+    shell.ok(CREATE);
+    upload_singly(&shell, 0..4);
+    let chunks = files(&store.join("topics"));
+    let [absent, corrupt] = [&chunks[0], &chunks[1]].map(|chunk| fs::read(chunk).expect("read"));
+    fs::remove_file(&chunks[0]).expect("removed");
+    fs::write(&chunks[1], &corrupt[..corrupt.len() - 1]).expect("truncated");
+    for offset in 0..2 {
+        let skip = format!("store skip history --offset {offset} --yes");
+        until("the loss is skipped", || shell.run(&skip, "").status.success());
+    }
+    fs::write(&chunks[0], &absent).expect("put back");
+    shell.ok("store skip history --offset 2 --yes --force");
+    until("the intact chunk is deleted", || !chunks[2].exists());
+
+    shell.broker.stop();
+    let shell = start(&data, &url(&store), &keys);
+    until("both are left over", || status(|words| shell.ok(words))["left_over_objects"] == 2);
+    assert_eq!(fs::read(&chunks[0]).expect("kept"), absent);
+    assert_eq!(shell.ok(CONSUME), "3\n");
+    shell.ok("store clean --yes");
+    assert_eq!(files(&store.join("topics")), chunks[3..]);
+}
+
+#[test]
 fn a_skip_rests_on_the_current_state_of_the_chunk() {
     let dir = scratch();
     let [store, aside] = ["store", "aside"].map(|name| dir.path().join(name));

@@ -17,7 +17,7 @@ Examples:
   sordini store clean --yes
 
 These are the recovery points from before a restore or a move, and the chunks that this cluster does
-not list. They may have the only copy of records, so check the restored cluster first.";
+not list, such as skipped ones. They may have the only copy of records, so check the cluster first.";
 
 /// `sordini store clean`
 #[derive(Args, Debug)]

@@ -22,7 +22,8 @@ Examples:
 
 `sordini store status` lists the lost chunks. Consumers pass over the skipped offsets as over
 compacted ones, and may see only part of a transaction. Records that older chunks still have are
-kept. The chunk itself is deleted, also if it returns later: first rule out an unmounted volume.";
+kept. So is whatever remains or returns of a lost chunk, until its offsets expire or you run
+`sordini store clean`. The gap stays in either case, so first rule out an unmounted volume.";
 
 /// `sordini store skip`
 #[derive(Args, Debug)]
@@ -35,8 +36,8 @@ pub struct SkipArgs {
     /// Any offset of the chunk
     #[arg(long)]
     offset: u64,
-    /// Skip and delete the chunk although it is not known to be lost, its records may be elsewhere,
-    /// or its partition has no leader
+    /// Skip the chunk although its records may be elsewhere, or its partition has no leader. If it
+    /// is not known to be lost, skip and delete it
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -108,8 +109,8 @@ pub fn run(args: &SkipArgs) -> Result<()> {
         ensure!(
             is_lost || args.force,
             "the controller has not found this chunk missing or corrupt, so nothing was changed. \
-             Check `sordini store status` for an outage. --force gives up the whole chunk, even if \
-             it is intact"
+             Check `sordini store status` for an outage. --force gives up and deletes the whole \
+             chunk, even if it is intact"
         );
         ensure!(
             !loss.is_some_and(|detail| detail.contains(UNSAFE_SKIP)) || args.force,

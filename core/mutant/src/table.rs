@@ -1440,6 +1440,11 @@ pub const MUTANTS: &[Mutant] = &[
         change: "records that were set aside are removed without a read of their chunks",
         known_from: "Sordini e390b818",
     },
+    Mutant {
+        id: "O56",
+        change: "a lost chunk that returns after its skip is deleted",
+        known_from: "Sordini 9d2b4fef",
+    },
 ];
 
 impl Mutant {

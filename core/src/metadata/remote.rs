@@ -153,6 +153,14 @@ impl Remote {
     }
 }
 
+impl ChunkName {
+    /// The name of a gap that keeps this chunk in the store, because it was lost and may return.
+    /// A gap with the chunk's own `attempt` releases it.
+    pub(crate) fn keeping_gap(self, base: Offset) -> ChunkName {
+        ChunkName { base, attempt: !self.attempt, ..self }
+    }
+}
+
 impl Chunk {
     /// Whether it has no object, because an operator has given up its records. Readers pass over
     /// its offsets.

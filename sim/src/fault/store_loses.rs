@@ -22,8 +22,8 @@ pub const ROW: Row = Row {
         (
             "then",
             "\"stays\"",
-            "stays, put_back (at its end), remedied (by `sordini store`) or put_back_late \
-             (just before a skip)",
+            "stays, put_back (at its end), remedied (by `sordini store`), put_back_late \
+             (just before a skip) or returns (just after it)",
         ),
     ],
     make,
@@ -36,21 +36,24 @@ struct StoreLoses {
     is_put_back: bool,
     is_remedied: bool,
     is_late: bool,
+    returns: bool,
 }
 
 fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
     let what = Kind::ALL[params.choice("what", &Kind::ALL.map(|(name, _)| name))?.unwrap_or(0)].1;
     let damage = Damage::read(params, what)?;
-    let then = params.choice("then", &["stays", "put_back", "remedied", "put_back_late"])?;
-    let [is_put_back, is_remedied, is_late] = [1, 2, 3].map(|index| then == Some(index));
-    Ok(Arc::new(StoreLoses { damage, is_put_back, is_remedied, is_late }))
+    let then = ["stays", "put_back", "remedied", "put_back_late", "returns"];
+    let then = params.choice("then", &then)?;
+    let [is_put_back, is_remedied, is_late, returns] = [1, 2, 3, 4].map(|at| then == Some(at));
+    Ok(Arc::new(StoreLoses { damage, is_put_back, is_remedied, is_late, returns }))
 }
 
 fn draw(chance: &mut Chance) -> Table {
     let what = if chance.odds(1, 3) { "chunk" } else { chance.pick(&Kind::ALL).0 };
     let then = match chance.below(6) {
         0 | 1 => "put_back",
-        2..5 => "remedied",
+        2 | 3 => "remedied",
+        4 => "returns",
         _ => "put_back_late",
     };
     keys!(what = what, then = then).and(Damage::values(chance))
@@ -61,7 +64,8 @@ impl Fault for StoreLoses {
         let keys = world.store.damage(self.damage, &mut hit.chance);
         let has_hit = !keys.is_empty();
         world.note_losses(&keys);
-        world.store.is_remedied |= self.is_remedied || self.is_late;
+        world.store.is_remedied |= self.is_remedied || self.is_late || self.returns;
+        world.store.returns_after_skip |= self.returns;
         world.store.puts_back_late |= self.is_late;
         if self.is_put_back {
             world.store.to_put_back.insert(hit.n, keys);

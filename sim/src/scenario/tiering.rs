@@ -103,7 +103,8 @@ fn last_copies(chance: &mut Chance, draft: &mut Draft, shape: &Shape) {
             _ => keys!(what = "chunk", which = "oldest"),
         };
         let when = format!("{}ms", at + 1000);
-        draft.faults.push(loss.and(keys!(kind = "store_loses", then = "remedied", when = when)));
+        let then = if at.is_multiple_of(3) { "returns" } else { "remedied" };
+        draft.faults.push(loss.and(keys!(kind = "store_loses", then = then, when = when)));
         // An outage may hide the loss for longer than the follower waits.
         if at % 5 < 2 && shape.is_small && !draft.head.contains_key("tool") {
             let outage = keys!(kind = "store_fails", how = "refuse", percent = 100, all = true);

@@ -106,6 +106,10 @@ pub struct Store {
     pub is_remedied: bool,
     /// Whether the operator puts each lost chunk back between the preview of its skip and the skip.
     pub(crate) puts_back_late: bool,
+    /// Whether a lost chunk is back right after its skip.
+    pub(crate) returns_after_skip: bool,
+    /// The chunks that have returned so.
+    returned: BTreeSet<String>,
     /// An object that has just been put back, and whose next read still finds nothing.
     pub(super) not_yet_visible: Option<String>,
     /// Whether the operator has asked for the other objects of earlier claims to be deleted.
@@ -166,6 +170,8 @@ impl Store {
             ever_listed,
             is_remedied: false,
             puts_back_late: false,
+            returns_after_skip: false,
+            returned: BTreeSet::new(),
             not_yet_visible: None,
             is_cleaned: false,
             is_skipping: false,

@@ -34,6 +34,15 @@ impl World {
         }
         let Some((place, name)) = objects::name_of(key) else { return Ok(()) };
         let Some((topic, start, local_start)) = self.starts_of(place) else { return Ok(()) };
+        if self.store.returned.contains(key)
+            && !self.store.is_cleaned
+            && let Some((_, offsets)) = objects::offsets(key, object)
+            && (self.store.listing.chunks_from(place, start.max(offsets.start)).iter())
+                .any(|chunk| chunk.is_gap() && chunk.name.base.0 < offsets.end)
+            && start < offsets.end
+        {
+            return fail("which has returned after its skip, and has the records of a gap");
+        }
         let cleared = self.start_after_clearing(node, place).unwrap_or(u64::MAX);
         let mut copied = 0..0;
         for batch in objects::batches(object) {

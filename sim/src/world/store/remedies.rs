@@ -121,6 +121,11 @@ impl World {
                         let what = format!("the chunk stays, but {}", describe(&line, &exit));
                         return Err(Failure::new(STATEMENTS, what));
                     }
+                    let is_lost = plan["lost"] == true && self.store.losses.is_lost(key);
+                    if exit.code == 0 && is_lost && self.store.returns_after_skip {
+                        self.store.put_back(key);
+                        self.store.returned.insert(key.into());
+                    }
                     said = said.and((exit.code != 0).then(|| describe(&line, &exit)));
                 }
                 _ => {}

@@ -19,6 +19,7 @@ use crate::replicas::Replicas;
 use crate::seam::Fact;
 use rand_core::Rng;
 use sordini_log::Offset;
+use sordini_mutant::mutant;
 
 /// A move begins from a check of the store that is at most so old, ms.
 const CHECKED_MS: u64 = 2000;
@@ -221,7 +222,7 @@ pub(crate) fn skip(
     })?;
     let (found, range) = (chunk.name.key(place), describe(metadata, place, &[chunk]));
     let remnants = match remains {
-        Remains::Remnants(remnants) => remnants,
+        Remains::Lost(remnants) | Remains::Remnants(remnants) => remnants,
         Remains::Rebuilt => return Err("the chunk has just been rebuilt from older objects".into()),
         Remains::Unplanned => {
             return Err("the chunk or the controller has changed; run the command again".into());
@@ -242,11 +243,20 @@ pub(crate) fn skip(
             return Ok(StoreReply::Waiting { why: why.into() });
         }
     };
+    // A repeated request finds the gap that its first attempt has made.
+    let is_repeated =
+        |key| chunk.is_gap() && chunk.name.keeping_gap(chunk.name.base).key(place) == key;
     match key {
+        Some(key) if is_repeated(key) => return Ok(StoreReply::Chunk { key: key.into(), range }),
         Some(key) if key != found => return Err("the chunk has been replaced meanwhile".into()),
         None if chunk.is_gap() => return Err(format!("offset {offset} is already skipped")),
         Some(_) if !chunk.is_gap() => {
-            let (epoch, pieces) = (manifest.epoch, patch(manifest, chunk, remnants));
+            let (epoch, mut pieces) = (manifest.epoch, patch(manifest, chunk, remnants));
+            if mutant!(O56, matches!(remains, Remains::Lost(_)), false) {
+                for gap in pieces.iter_mut().filter(|piece| piece.is_gap()) {
+                    gap.name = chunk.name.keeping_gap(gap.name.base);
+                }
+            }
             replace(admin, place, epoch, pieces)?;
         }
         _ => {}

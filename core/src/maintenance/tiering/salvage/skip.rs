@@ -60,6 +60,9 @@ pub(crate) enum Remains {
     Rebuilt,
     /// This controller has planned no skip of the chunk in its current state.
     Unplanned,
+    /// It is lost, except for these remnants.
+    Lost(Vec<Chunk>),
+    /// It is not known to be lost.
     Remnants(Vec<Chunk>),
 }
 
@@ -167,7 +170,7 @@ impl Tiering {
         } else if has_doubt && !own.plans.may_force(id, skipper) {
             return Remains::Unplanned;
         }
-        Remains::Remnants(outcome.remnants.clone())
+        Remains::Lost(outcome.remnants.clone())
     }
 }
 
