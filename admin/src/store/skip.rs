@@ -22,8 +22,8 @@ Examples:
 
 `sordini store status` lists the lost chunks. Consumers pass over the skipped offsets as over
 compacted ones, and may see only part of a transaction. Records that older chunks still have are
-kept. So is whatever remains or returns of a lost chunk, until its offsets expire or you run
-`sordini store clean`. The gap stays in either case, so first rule out an unmounted volume.";
+kept. So is a corrupt chunk, or a missing one that returns, until its offsets expire or you run
+`sordini store clean`. The gap stays even then, so first rule out an unmounted volume.";
 
 /// `sordini store skip`
 #[derive(Args, Debug)]
@@ -37,7 +37,7 @@ pub struct SkipArgs {
     #[arg(long)]
     offset: u64,
     /// Skip the chunk although its records may be elsewhere, or its partition has no leader. If it
-    /// is not known to be lost, skip and delete it
+    /// is not known to be missing or corrupt, skip and delete it
     #[arg(long)]
     force: bool,
     #[command(flatten)]

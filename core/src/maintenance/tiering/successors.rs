@@ -49,7 +49,7 @@ impl Successors {
         if let Some((place, name)) = ChunkName::parse(key) {
             let chunks = later(place, name);
             let keeps_it = |c: &Chunk| c.is_gap() && c.name == name.keeping_gap(c.name.base);
-            // Its gaps and remnants alternate, and the first ones may have expired.
+            // Remnants may lie between its gaps, and the first ones may have expired.
             all.overlaps_gap = chunks.iter().take(2 * OVERLAPS_MAX + 1).any(keeps_it);
             // Otherwise its records have expired, are only on the disks, or were given up.
             let first = chunks.first().filter(|c| c.name.base <= name.base && c.name != name);

@@ -111,6 +111,7 @@ impl World {
                     // The majority may need the follower that waits for this chunk.
                     let is_awaited = exit.stderr.contains("has no leader")
                         && exit.json()["key"].as_str().is_some_and(|key| awaits(&status, key));
+                    let is_unforced = exit.code == 0;
                     if exit.code != 0 && (is_stuck || is_unread || is_awaited) {
                         exit = self.command(&format!("{line} --yes --force"))?;
                     }
@@ -121,8 +122,7 @@ impl World {
                         let what = format!("the chunk stays, but {}", describe(&line, &exit));
                         return Err(Failure::new(STATEMENTS, what));
                     }
-                    let is_lost = plan["lost"] == true && self.store.losses.is_lost(key);
-                    if exit.code == 0 && is_lost && self.store.returns_after_skip {
+                    if is_unforced && self.store.returns_after_skip {
                         self.store.put_back(key);
                         self.store.returned.insert(key.into());
                     }

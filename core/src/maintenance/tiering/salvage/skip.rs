@@ -60,9 +60,9 @@ pub(crate) enum Remains {
     Rebuilt,
     /// This controller has planned no skip of the chunk in its current state.
     Unplanned,
-    /// It is lost, except for these remnants.
+    /// It is missing or corrupt, and has these remnants. Its object stays, as left over.
     Lost(Vec<Chunk>),
-    /// It is not known to be lost.
+    /// It may be intact, so the skip is forced, and its object is deleted.
     Remnants(Vec<Chunk>),
 }
 
@@ -170,7 +170,11 @@ impl Tiering {
         } else if has_doubt && !own.plans.may_force(id, skipper) {
             return Remains::Unplanned;
         }
-        Remains::Lost(outcome.remnants.clone())
+        // Kept, an unreadable chunk would put every later search near it in doubt.
+        match scrub.losses.is_unreadable(&key) {
+            true => Remains::Remnants(outcome.remnants.clone()),
+            false => Remains::Lost(outcome.remnants.clone()),
+        }
     }
 }
 
