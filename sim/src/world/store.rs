@@ -109,7 +109,7 @@ pub struct Store {
     /// Whether a lost chunk is back right after its skip.
     pub(crate) returns_after_skip: bool,
     /// The chunks that have returned so.
-    returned: BTreeSet<String>,
+    returned_chunks: BTreeSet<String>,
     /// An object that has just been put back, and whose next read still finds nothing.
     pub(super) not_yet_visible: Option<String>,
     /// Whether the operator has asked for the other objects of earlier claims to be deleted.
@@ -171,7 +171,7 @@ impl Store {
             is_remedied: false,
             puts_back_late: false,
             returns_after_skip: false,
-            returned: BTreeSet::new(),
+            returned_chunks: BTreeSet::new(),
             not_yet_visible: None,
             is_cleaned: false,
             is_skipping: false,

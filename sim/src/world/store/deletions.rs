@@ -34,7 +34,7 @@ impl World {
         }
         let Some((place, name)) = objects::name_of(key) else { return Ok(()) };
         let Some((topic, start, local_start)) = self.starts_of(place) else { return Ok(()) };
-        if self.store.returned.contains(key)
+        if self.store.returned_chunks.contains(key)
             && !self.store.is_cleaned
             && let Some((_, offsets)) = objects::offsets(key, object)
             && (self.store.listing.chunks_from(place, start.max(offsets.start)).iter())

@@ -124,7 +124,7 @@ impl World {
                     }
                     if is_unforced && self.store.returns_after_skip {
                         self.store.put_back(key);
-                        self.store.returned.insert(key.into());
+                        self.store.returned_chunks.insert(key.into());
                     }
                     said = said.and((exit.code != 0).then(|| describe(&line, &exit)));
                 }
