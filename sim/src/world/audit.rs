@@ -28,6 +28,9 @@ const TRIES_MAX: u32 = 1000;
 /// How long the auditor waits for a broker or an answer.
 pub(super) const PATIENCE: u64 = 60 * SECOND;
 
+/// A write that a full disk has refused is tried again well within this time.
+const RETRIED: u64 = 3 * SECOND;
+
 /// The check that fails when nobody answers the auditor though its connection is gone.
 pub(super) const CLOSED: &str = "auditor_heard";
 
@@ -144,6 +147,7 @@ impl World {
         // An answer that waited for no sync may have come before its batch can be read.
         let synced = |world: &World| world.nodes.iter().all(|node| !node.up || node.has_synced());
         self.run_until(PATIENCE, "liveness", "the sync of acknowledged writes", synced)?;
+        self.await_refused_writes()?;
         let views = self.views(None)?;
         let wall_ms = self.wall_ms();
         views.iter().for_each(|(part, view)| {
@@ -151,6 +155,18 @@ impl World {
         });
         self.ledger.expiry.has_hit_producers = self.ledger.may_have_expired_producers(self.now);
         Ok(views)
+    }
+
+    /// A commit may need a follower whose full disk has refused its write, and which retries it.
+    fn await_refused_writes(&mut self) -> Result<(), Failure> {
+        let is_refused = |node: &Node| node.up && !node.shard.node().storage().is_synced();
+        if self.scenario.cluster && self.nodes.iter().any(is_refused) {
+            let end = self.now + RETRIED;
+            while self.now < end && self.led_logs().any(|(_, p)| p.high_watermark() < p.end()) {
+                self.pause(SECOND / 20)?;
+            }
+        }
+        Ok(())
     }
 
     /// Reads every partition that clients know of; with `known`, only the last records of those, which a recovery has to do with.

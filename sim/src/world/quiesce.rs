@@ -120,7 +120,7 @@ impl World {
     }
 
     /// The leader's replica of every partition.
-    fn led_logs(&self) -> impl Iterator<Item = (&Node, &Partition)> {
+    pub(super) fn led_logs(&self) -> impl Iterator<Item = (&Node, &Partition)> {
         let nodes = self.nodes.iter().filter(|node| node.listening);
         let all = nodes.flat_map(|n| n.shard.node().partitions().values().map(move |p| (n, p)));
         all.filter(|(_, partition)| partition.leads().is_some())
