@@ -28,7 +28,7 @@ pub enum StoreCommand {
     /// Claim the store that the nodes now have: a new or emptied one, or one that lost its claim
     #[command(after_help = moving::EXAMPLES)]
     Move(moving::MoveArgs),
-    /// Delete the objects that are left over from before a restore or a move
+    /// Delete the objects that are left over from a restore, a move or a skip
     #[command(after_help = clean::EXAMPLES)]
     Clean(clean::CleanArgs),
     /// Give up the records of a lost chunk, so that consumers can pass it

@@ -22,8 +22,8 @@ Examples:
 
 `sordini store status` lists the lost chunks. Consumers pass over the skipped offsets as over
 compacted ones, and may see only part of a transaction. Records that older chunks still have are
-kept. So is a corrupt chunk, or a missing one that returns, until its offsets expire or you run
-`sordini store clean`. The gap stays even then, so first rule out an unmounted volume.";
+kept. So is a corrupt chunk, or a missing one that returns: while its gap lasts, only `sordini store
+clean` deletes it. The gap stays even if it returns, so first rule out an unmounted volume.";
 
 /// `sordini store skip`
 #[derive(Args, Debug)]
@@ -104,7 +104,8 @@ pub fn run(args: &SkipArgs) -> Result<()> {
         ensure!(
             !starts.is_empty() || args.force,
             "the partition has no leader, and a replica may still have these records, so nothing \
-             was changed. Start its nodes, put the object back, or give the records up with --force"
+             was changed. Start its nodes, put the object back, or give the records up with --force, which \
+             also deletes the chunk unless it was found missing or corrupt"
         );
         ensure!(
             is_lost || args.force,
@@ -115,7 +116,8 @@ pub fn run(args: &SkipArgs) -> Result<()> {
         ensure!(
             !loss.is_some_and(|detail| detail.contains(UNSAFE_SKIP)) || args.force,
             "{UNSAFE_SKIP}, so nothing was changed. `sordini store status` or the controller's log \
-             names the cause. Try again once the store works, or give them up with --force"
+             names the cause. Try again once the store works, or give them up with --force, which also \
+             deletes an unreadable chunk"
         );
         let offsets = count(range.to - range.from, "offset");
         if !args.confirm.to(&format!("give up the records at {offsets} for good{except}"))? {
