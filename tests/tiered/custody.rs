@@ -296,9 +296,6 @@ fn a_lost_chunk_outlives_its_skip_but_a_forced_skip_deletes_an_intact_one() {
     until("both are left over", || status(|words| shell.ok(words))["left_over_objects"] == 2);
     assert_eq!(fs::read(&chunks[0]).expect("kept"), absent);
     assert_eq!(shell.ok(CONSUME), "3\n");
-    shell.ok("topic trim history --before 1 --execute");
-    until("the first expires with its gap", || !chunks[0].exists());
-    assert!(chunks[1].exists());
     shell.ok("store clean --yes");
     assert_eq!(files(&store.join("topics")), chunks[3..]);
 }

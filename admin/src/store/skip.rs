@@ -22,8 +22,8 @@ Examples:
 
 `sordini store status` lists the lost chunks. Consumers pass over the skipped offsets as over
 compacted ones, and may see only part of a transaction. Records that older chunks still have are
-kept. So is a corrupt chunk, or a missing one that returns: while its gap lasts, only `sordini store
-clean` deletes it. The gap stays even if it returns, so first rule out an unmounted volume.";
+kept. So is a corrupt chunk, or a missing one that returns, until `sordini store clean`; below
+feature level 5, only while its gap lasts. The gap stays, so first rule out an unmounted volume.";
 
 /// `sordini store skip`
 #[derive(Args, Debug)]

@@ -46,6 +46,8 @@ impl FeatureLevel {
     /// One of two replicas is replaced when its node is lost. An earlier controller could not
     /// complete that if the replacement fails too.
     pub const PAIR_REPAIR: FeatureLevel = FeatureLevel(5);
+    /// The metadata spare a lost chunk that is skipped, also after its gaps have expired.
+    pub const SPARED_SKIPS: FeatureLevel = FeatureLevel(5);
     /// The controller's request to offload uploaded segments.
     pub const OFFLOAD: FeatureLevel = FeatureLevel(5);
     /// ACLs match subnets, which earlier releases store but ignore.

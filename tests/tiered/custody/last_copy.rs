@@ -91,50 +91,35 @@ fn a_skip_keeps_what_an_old_copy_of_the_bucket_has() {
 }
 
 #[test]
-fn a_skipped_merge_that_returns_outlives_its_gap_while_it_has_a_last_copy() {
-    for skips_part in [true, false] {
-        let dir = scratch();
-        let [data, store, old] = ["data", "store", "old"].map(|name| dir.path().join(name));
-        let shell = quiet_topic(&data, &store, &[NO_POINTS]);
-        upload_singly(&shell, 4..9);
-        let parts = chunks(&store);
-        copy(&store, &old);
-        upload_singly(&shell, 9..10);
-        until("the parts are deleted", || chunks(&store).len() == 3);
-        let merged = chunks(&store).remove(1);
-        let bytes = fs::read(&merged).expect("read");
-        shell.broker.stop();
-        fs::remove_file(&merged).expect("removed");
-        for (saved, part) in chunks(&old).iter().zip(&parts).skip(2) {
-            fs::copy(saved, part).expect("put back");
-        }
-        let skip = |shell: &Shell, offset| {
-            let skip = format!("store skip history --offset {offset} --yes");
-            until("the loss is skipped", || shell.run(&skip, "").status.success());
-        };
-        let shell = start(&data, &url(&store), &[NO_POINTS]);
-        skip(&shell, 1);
-        if skips_part {
-            fs::remove_file(&parts[3]).expect("removed");
-            skip(&shell, 3);
-        } else {
-            let mut corrupt = fs::read(&parts[3]).expect("read");
-            corrupt[70] ^= 1;
-            fs::write(&parts[3], corrupt).expect("written");
-        }
-        fs::write(&merged, bytes).expect("put back");
-        shell.ok("topic trim history --before 2 --execute");
-        until("the first chunk expires", || !parts[0].exists());
-        if skips_part {
-            shell.broker.stop();
-            let shell = start(&data, &url(&store), &[NO_POINTS]);
-            until("it is left over", || status(|words| shell.ok(words))["left_over_objects"] == 1);
-            assert!(merged.exists());
-        } else {
-            until("it has repaired the part, and is deleted", || !merged.exists());
-            assert_eq!(shell.ok(CONSUME), lines(2..10));
-        }
+fn a_skipped_merge_that_returns_outlives_its_gap_and_repairs_a_part() {
+    let dir = scratch();
+    let [data, store, old] = ["data", "store", "old"].map(|name| dir.path().join(name));
+    let shell = quiet_topic(&data, &store, &[NO_POINTS]);
+    upload_singly(&shell, 4..9);
+    let parts = chunks(&store);
+    copy(&store, &old);
+    upload_singly(&shell, 9..10);
+    until("the parts are deleted", || chunks(&store).len() == 3);
+    let merged = chunks(&store).remove(1);
+    let bytes = fs::read(&merged).expect("read");
+    shell.broker.stop();
+    fs::remove_file(&merged).expect("removed");
+    for (saved, part) in chunks(&old).iter().zip(&parts).skip(2) {
+        fs::copy(saved, part).expect("put back");
     }
+
+    let shell = start(&data, &url(&store), &[NO_POINTS]);
+    until("a skip", || shell.run("store skip history --offset 1 --yes", "").status.success());
+    fs::write(&merged, bytes).expect("put back");
+    shell.ok("topic trim history --before 2 --execute");
+    until("the first chunk expires", || !parts[0].exists());
+    shell.broker.stop();
+
+    let shell = start(&data, &url(&store), &[NO_POINTS]);
+    until("it is left over", || status(|words| shell.ok(words))["left_over_objects"] == 1);
+    fs::remove_file(&parts[3]).expect("removed");
+    until("it has repaired the part", || parts[3].exists());
+    assert_eq!(shell.ok(CONSUME), lines(2..10));
 }
 
 #[test]

@@ -64,16 +64,10 @@ impl Successors {
                 }
                 None => {}
             }
-            // A merge also reaches beyond a first part that was replaced or has expired. If it was
-            // never committed, or was skipped, its other parts are listed, and are older than it.
+            // Such a merge also reaches beyond a first part that was replaced or has expired.
             let reach = overlapped(chunks, None, chunk_bytes_max).iter();
-            for chunk in reach.skip(usize::from(first.is_some())) {
-                if (chunk.name.owner, chunk.name.seen) < (name.owner, name.seen) {
-                    all.add(place, &[*chunk]);
-                } else if schedule.scrub.losses.has(Object::Chunk(place, *chunk)) {
-                    all.checks.push(whole(Object::Chunk(place, *chunk)));
-                }
-            }
+            let reach = reach.skip(usize::from(first.is_some())).map(|c| Object::Chunk(place, *c));
+            all.checks.extend(reach.filter(|one| schedule.scrub.losses.has(*one)).map(whole));
             return all;
         }
         if let Some((place, name)) = ChunkName::parse_tail(key) {

@@ -135,10 +135,24 @@ impl Metadata {
             _ => (Offset(0), Fate::Released),
         };
         let (place, mut names) = (update.place, self.to_remember(update.place, from, fate));
+        let spares_skips = self.feature_level >= FeatureLevel::SPARED_SKIPS;
+        let skipped = self.skipped_as_lost(update).filter(|_| spares_skips);
         self.update_manifest(at, update)?;
         names.retain(|name| self.remote.manifests[&place].object(*name).is_none());
+        // A skip replaces its chunk piece by piece, and the last one may be a remnant.
+        names.retain(|name| !(spares_skips && self.is_spared(place, *name)));
         self.remote.dropped.extend(names.into_iter().map(|name| ((place, name), fate)));
+        self.remote.dropped.extend(skipped.map(|name| ((place, name), Fate::Spared)));
         Ok(())
+    }
+
+    /// The lost chunk of which an update turns a part into a gap.
+    fn skipped_as_lost(&self, update: &Update) -> Option<ChunkName> {
+        let Change::Replace { chunk: gap } = update.change else { return None };
+        let old = self.manifest(update.place)?.chunks_from(gap.name.base).iter();
+        let old = old.take_while(|old| old.next <= gap.next).last()?;
+        let is_kept = old.name.keeping_gap(gap.name.base) == gap.name;
+        (gap.is_gap() && !old.is_gap() && is_kept).then_some(old.name)
     }
 
     /// A deleted topic releases all its chunks.
@@ -281,6 +295,30 @@ mod tests {
         let deleted = CustodyChange::Deleted { chunks: metadata.dropped_chunks(None).collect() };
         assert!(decide(&mut metadata, deleted.clone()) && !decide(&mut metadata, deleted));
         assert_eq!(metadata.version(), 4);
+    }
+
+    #[test]
+    fn level_5_spares_a_chunk_that_is_skipped_as_lost() {
+        let (released, spared) = (Some(Fate::Released), Some(Fate::Spared));
+        for (level, is_inherited, fates) in [
+            (4, false, [None, None]),
+            (4, true, [released, released]),
+            (5, false, [spared, None]),
+            (5, true, [spared, released]),
+        ] {
+            let (mut metadata, names) = at_level_4(3);
+            let raise = MetadataRecord::FeatureLevelRaised { level: FeatureLevel::SPARED_SKIPS };
+            assert!(level == 4 || commit(&mut metadata, raise));
+            assert!(!is_inherited || decide(&mut metadata, MOVE));
+            let [lost, forced] = [0, 1].map(|at| metadata.manifest(PLACE).unwrap().chunks[at]);
+            let gap = Chunk { name: lost.name.keeping_gap(Offset(5)), ..lost.gap() };
+            let name = ChunkName { attempt: 1, ..lost.name };
+            for chunk in [gap, Chunk { name, next: Offset(5), ..lost }, forced.gap()] {
+                assert!(change(&mut metadata, 1, Change::Replace { chunk }));
+            }
+            assert!(change(&mut metadata, 1, Change::Start { start: Offset(20) }));
+            assert_eq!([0, 1].map(|at| metadata.fate(PLACE, names[at])), fates, "level {level}");
+        }
     }
 
     #[test]
