@@ -273,9 +273,19 @@ fn a_lost_chunk_fails_the_check_until_it_is_skipped() {
 
 #[test]
 fn a_lost_chunk_outlives_its_skip_but_a_forced_skip_deletes_an_intact_one() {
+    skip_lost_and_intact_chunks(5);
+}
+
+#[test]
+fn at_level_4_a_skipped_chunk_expires_with_its_gap() {
+    skip_lost_and_intact_chunks(4);
+}
+
+fn skip_lost_and_intact_chunks(level: u16) {
     let dir = scratch();
     let [data, store] = ["data", "store"].map(|name| dir.path().join(name));
-    let keys = ["--set=remote.log.recovery.points=0"];
+    let level_max = format!("--set=feature.level.max={level}");
+    let keys = ["--set=remote.log.recovery.points=0", &level_max];
     let shell = start(&data, &url(&store), &keys);
     shell.ok(CREATE);
     upload_singly(&shell, 0..4);
@@ -296,6 +306,11 @@ fn a_lost_chunk_outlives_its_skip_but_a_forced_skip_deletes_an_intact_one() {
     until("both are left over", || status(|words| shell.ok(words))["left_over_objects"] == 2);
     assert_eq!(fs::read(&chunks[0]).expect("kept"), absent);
     assert_eq!(shell.ok(CONSUME), "3\n");
+    if level == 4 {
+        shell.ok("topic trim history --before 1 --execute");
+        until("the first expires with its gap", || !chunks[0].exists());
+        assert!(chunks[1].exists());
+    }
     shell.ok("store clean --yes");
     assert_eq!(files(&store.join("topics")), chunks[3..]);
 }
