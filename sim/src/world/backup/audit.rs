@@ -31,6 +31,8 @@ pub type Logs = BTreeMap<Key, Log>;
 
 /// How often a fetch may fail in a row.
 const TRIES_MAX: u32 = 1000;
+/// After so many `read_committed` fetches without progress, one looks past the last stable offset.
+const PROBE_EVERY: u32 = 100;
 /// Stands for the offset of a marker that may be among lost records.
 const LOST_MARKER: u64 = u64::MAX;
 
@@ -388,6 +390,14 @@ pub fn read_except(world: &mut World, skipped: &[LogId]) -> Result<Logs, Failure
     Ok(logs)
 }
 
+/// Whether a `read_uncommitted` response shows that no batch lies between `from` and an open
+/// transaction. Only then may `read_committed` stay empty below the last stable offset.
+fn is_hole_until_unstable(data: &PartitionData, from: u64) -> bool {
+    let bytes = data.records.as_ref().and_then(|records| records.contiguous());
+    let first = bytes.and_then(|bytes| Some(split(bytes).ok()?.into_iter().next()?.base_offset()));
+    first.is_some_and(|base| (from as i64 + 1..=base).contains(&data.last_stable_offset))
+}
+
 /// A consumer that reads committed records as far as it can, and then the rest.
 #[derive(Default)]
 struct Reader {
@@ -426,7 +436,9 @@ impl Reader {
             }
             let request = wire::fetch(topic, index, self.next as i64, 1 << 20, 1);
             let (conn, asked_at) = (world.connect(None, node), world.now);
-            let request = FetchRequest { isolation_level, ..request };
+            let is_probe = isolation_level == 1 && tries % PROBE_EVERY == PROBE_EVERY - 1;
+            let isolation = if is_probe { 0 } else { isolation_level };
+            let request = FetchRequest { isolation_level: isolation, ..request };
             let response = world.ask(conn, &request, 12, FetchRequest::API_KEY);
             world.hang_up(conn);
             tries += 1;
@@ -438,6 +450,12 @@ impl Reader {
                 continue;
             };
             let before = self.next;
+            if is_probe {
+                if !is_hole_until_unstable(data, before) {
+                    continue;
+                }
+                isolation_level = 0;
+            }
             self.take(data, isolation_level == 1)?;
             let mut unreadable = world.store.unreadable(asked_at);
             // A fetch passes a gap, and fails at the chunk behind it.
