@@ -56,6 +56,14 @@ pub fn run(args: &ShrinkArgs) -> Result<Verdict> {
     });
     drop(std::panic::take_hook());
     let Some(shrunk) = shrunk else {
+        if let Some(failure) = run_one(&scenario, seed, Watch::default()).failure {
+            eprintln!(
+                "seed {seed} fails {}, but not as a fixed list of operations, so it cannot be \
+                 shrunk; `sordini sim replay --scenario` prints the whole scenario",
+                failure.check
+            );
+            return Ok(Verdict::Failed);
+        }
         eprintln!("seed {seed} does not fail: there is nothing to shrink");
         return Ok(Verdict::Held);
     };
