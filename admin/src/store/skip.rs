@@ -21,9 +21,10 @@ Examples:
   sordini store skip events --partition 3 --offset 52000 --yes
 
 `sordini store status` lists the lost chunks. Consumers pass over the skipped offsets as over
-compacted ones, and may see only part of a transaction. Records that older chunks still have are
-kept. So is a corrupt chunk, or a missing one that returns, until `sordini store clean`; below
-feature level 5, only while its gap lasts. The gap stays, so first rule out an unmounted volume.";
+compacted ones, and may see only part of a transaction. An older chunk that begins within the lost
+one is kept, with its records. So is a corrupt chunk, or a missing one that returns, until
+`sordini store clean`; below feature level 5, only while its gap lasts. The gap stays, so first
+rule out an unmounted volume.";
 
 /// `sordini store skip`
 #[derive(Args, Debug)]
