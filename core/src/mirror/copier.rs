@@ -522,7 +522,8 @@ impl Copier {
         }
         self.source_end = Some(high_watermark);
         self.suspicion.take_if(|(cause, _)| *cause != Cause::Unreadable);
-        if self.confirmed.is_none() {
+        let age_ms = self.confirmed.map(|leader| sent.ms_since(leader.limit(sent)));
+        if age_ms.is_none_or(|ms| ms > log.timing.confirmation_ms) {
             self.problem = UNCONFIRMED.into();
             return;
         }

@@ -79,6 +79,11 @@ impl Fetcher {
     /// Gives each copier to the link of its leader. Only a new view is evidence of a deletion.
     fn route(&mut self, logs: &dyn Logs, port: &mut Port, is_new: bool) -> Actions {
         let mut actions = Actions::new();
+        // A pause does not renew the view, and a leader deposed meanwhile would report no lag.
+        let is_renewed = !self.links.is_empty() || self.shared.is_stale || !self.locator.is_idle();
+        if !is_new && !is_renewed && port.now().ms_since(self.view.asked) > port.timing.refresh_ms {
+            self.view = View::default();
+        }
         self.links.values_mut().for_each(|link| link.logs.clear());
         for copier in self.copiers.values_mut() {
             let Some(mut log) = copier.draft(logs) else { continue };

@@ -35,6 +35,8 @@ pub(crate) struct Timing {
     pub commit_wait_ms: u64,
     /// How long other brokers have to confirm a view, beyond two round trips.
     pub witness_wait_ms: u64,
+    /// How long a leader stays confirmed while the view cannot be renewed.
+    pub confirmation_ms: u64,
     /// How long a sign of a failure must last to count.
     pub suspicion_ms: u64,
     /// A copy that had caught up so recently has no lag.
@@ -105,6 +107,7 @@ impl Timing {
             partition_retry_ms: ms(250),
             commit_wait_ms: ms(200),
             witness_wait_ms: ms(keys.request_timeout_ms / 10),
+            confirmation_ms: ms(keys.refresh_ms).saturating_add(4 * ms(keys.request_timeout_ms)),
             suspicion_ms: ms(2500),
             idle_ms: ms(1666),
             throttle_max_ms: ms(30_000),

@@ -137,6 +137,17 @@ fn a_source_has_no_more_records_only_as_of_its_leaders_confirmation() {
 }
 
 #[test]
+fn a_leader_with_an_expired_confirmation_does_not_end_the_lag() {
+    let logs = Log { end: 5, ..Log::default() };
+    for (age_ms, counts) in [(0, true), (30_000, true), (60_000, false)] {
+        let (mut copier, sent) = (verified(Uuid::ZERO, 0), Mono::default().after_ms(age_ms));
+        copier.confirmed = Some(Confirmed::at(Mono::default()));
+        copier.on_fetched(&mut copier.draft(&logs).unwrap(), sent, (0, 5));
+        assert_eq!((copier.synced, copier.problem.is_empty()), (counts.then_some(sent), counts));
+    }
+}
+
+#[test]
 fn an_error_starts_a_comparison_where_ids_or_epochs_are_missing() {
     let (logs, id) = (Log { end: 5, ..Log::default() }, Uuid([1; 16]));
     for (topic, epoch, is_trusted) in [(id, 0, true), (id, -1, false), (Uuid::ZERO, 0, false)] {
