@@ -8,6 +8,7 @@ use crate::failure::Failure;
 use crate::platter::Platter;
 use crate::scenario::Scenario;
 use sordini_core::seam::Fact;
+use sordini_log::LogId;
 use std::sync::Arc;
 
 /// One seed in so many has this audit, which founds a second cluster.
@@ -33,7 +34,12 @@ impl World {
         let mut idle = Scenario::clone(&self.scenario);
         (idle.loads, idle.faults, idle.mirror, idle.image) = (Vec::new(), Vec::new(), None, None);
         let mut other = World::new(self.seed.wrapping_add(1), Arc::new(idle));
-        let is_founded = |world: &World| world.nodes.iter().all(|node| node.listening);
+        // Until the voters are durable in it, a directory is as good as empty.
+        let is_founded = |world: &World| {
+            let metadata = || world.nodes[id as usize].shard.node().partition(LogId::METADATA);
+            world.nodes.iter().all(|node| node.listening)
+                && metadata().replicated.replica.durable().configuration.version > 0
+        };
         other.run_until(PATIENCE, CHECK, "another cluster", is_founded)?;
         other.down(id, Death::Kill);
         Ok(other.nodes[id as usize].platter.clone())
