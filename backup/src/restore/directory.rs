@@ -29,6 +29,8 @@ pub struct Directory {
     pub node: Option<NodeId>,
     /// Whether it belongs to a cluster.
     pub is_clustered: bool,
+    /// Whether it has committed metadata, or a replica.
+    pub has_data: bool,
     /// Its replicas, by topic and partition index.
     pub replicas: BTreeMap<(TopicId, u32), Replica>,
     /// The metadata log's last epoch and end. The greater of two is the more recent.
@@ -102,7 +104,8 @@ impl Directory {
         let reach = (own.hard.log_epoch, metadata.end().0);
         let lost_end =
             found.findings.iter().find(|what| what.contains(MAY_BE_ACKNOWLEDGED)).cloned();
-        Ok(Directory { metadata, node, is_clustered, replicas, reach, lost_end, lock })
+        let has_data = own.committed > Offset(0) || !replicas.is_empty();
+        Ok(Directory { metadata, node, is_clustered, has_data, replicas, reach, lost_end, lock })
     }
 }
 

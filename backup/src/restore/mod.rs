@@ -29,7 +29,7 @@ use crate::import::metadata::{KafkaTopic, Replicas};
 use crate::import::settings::NOT_CARRIED;
 use crate::import::{Report, Target, apply, new_id};
 use crate::text::names;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use directory::{Directory, Replica};
 use sordini_core::config::remote::is_tiered;
 use sordini_core::metadata::remote::CutId;
@@ -145,16 +145,13 @@ fn read_nodes(host: &dyn Host, paths: &[PathBuf], takes_removed: bool) -> Result
             path.display()
         );
         let dir = Directory::read(host, path)?;
-        let id = dir.metadata.cluster_id();
-        if id.is_none() {
+        if dir.metadata.cluster_id().is_none() {
             let message = format!("{} is empty: its broker never had any metadata", path.display());
             return Err(Remedy::OmitDirectory(path.clone()).error(message));
         }
-        ensure!(
-            dirs.iter().all(|first| first.is_clustered && first.metadata.cluster_id() == id),
-            "{} is not a node of the same cluster as the preceding directories",
-            path.display()
-        );
+        for (earlier_path, earlier) in paths.iter().zip(&dirs) {
+            same_cluster([(earlier_path, earlier), (path, &dir)])?;
+        }
         let lost_end = dir.lost_end.iter();
         source
             .notes
@@ -190,6 +187,24 @@ fn read_nodes(host: &dyn Host, paths: &[PathBuf], takes_removed: bool) -> Result
     let logs = best.into_iter().map(|(key, replica)| (key, replica.log)).collect();
     let origin = if is_clustered { Origin::Nodes } else { Origin::Broker };
     Ok(Found { metadata, logs, node, origin, source, lost: Vec::new() })
+}
+
+/// A controller that is deposed before its first commit keeps a cluster ID of its own, until it
+/// truncates its log.
+fn same_cluster(both: [(&Path, &Directory); 2]) -> Result<()> {
+    let [(_, first), (path, second)] = both;
+    if first.is_clustered && first.metadata.cluster_id() == second.metadata.cluster_id() {
+        return Ok(());
+    }
+    let unused = both.into_iter().filter(|(_, dir)| dir.is_clustered && !dir.has_data);
+    if let Some((path, _)) = unused.min_by_key(|(_, dir)| dir.reach) {
+        let message = format!(
+            "{} has another cluster ID, but neither committed metadata nor a partition: omit it",
+            path.display()
+        );
+        return Err(Remedy::OmitDirectory(path.to_owned()).error(message));
+    }
+    bail!("{} is not a node of the same cluster as the preceding directories", path.display())
 }
 
 /// What the nodes that were not given may have had.
