@@ -20,7 +20,8 @@ impl World {
                     && self.is_whole()
                     && self.unfinished_resize().is_none()
                     && self.members().filter(|node| node.listening).all(has_level)
-                    && self.unshared_floor().is_none())
+                    && self.unshared_floor().is_none()
+                    && !self.wires.has_hung_among(&self.ledger.fleet.members))
     }
 
     /// A log whose start offset will still rise: a deposed leader has carried out a DeleteRecords

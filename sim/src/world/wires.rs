@@ -112,6 +112,13 @@ impl Wires {
         !self.faults.is_empty() || self.all.values().any(|wire| wire.last > than || wire.is_hung)
     }
 
+    /// Whether one of these nodes still sends to another over a hung connection. That outlasts its
+    /// fault until the sender's timeout, and can depose a leader meanwhile.
+    pub fn has_hung_among(&self, nodes: &BTreeSet<u32>) -> bool {
+        let mut hung = self.all.values().filter(|wire| wire.is_hung && wire.from.1.is_some());
+        hung.any(|wire| nodes.contains(&wire.from.0) && nodes.contains(&wire.to.0))
+    }
+
     /// Whether the fault of a strike covers a link that does not end at `node`.
     pub fn affects_others(&self, strike: u32, node: u32) -> bool {
         let own = self.faults.iter().filter(|fault| fault.strike == strike);
