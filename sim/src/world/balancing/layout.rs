@@ -60,6 +60,8 @@ pub(super) struct Placed {
     pub bytes: u64,
     /// Bytes per second.
     pub rate: u64,
+    /// The same, or the average over `balance.window.ms` if that is higher.
+    pub growth: u64,
     pub is_moving: bool,
     /// By `balance=false`.
     pub is_pinned: bool,
@@ -109,7 +111,7 @@ impl Layout {
     ) -> impl Iterator<Item = &'a Machine> {
         // The controller reserves room for growth during the copy.
         let copy_s = 1 + partition.bytes / self.settings.copy_rate.max(1);
-        let bytes = partition.bytes + 2 * partition.rate * copy_s;
+        let bytes = partition.bytes + 2 * partition.growth * copy_s;
         self.nodes.values().filter(move |node| {
             node.is_open()
                 && !partition.replicas.contains(&node.id)
@@ -167,6 +169,9 @@ impl World {
             };
             (id, machine)
         };
+        let settings = Settings::read(&self.scenario, metadata);
+        let rate = |log, length| timeline.rate(log, self.now, length);
+        let window = (settings.window + 2 * SECOND).min(self.now - timeline.samples()[0].at);
         let mut partitions = Vec::new();
         for topic in metadata.topics() {
             let racks = metadata.configs(&Resource::topic(&topic.name)).get("leader.racks");
@@ -185,17 +190,14 @@ impl World {
                     .collect(),
                     leader: self.leader(one.log).map(|leader| leader.id),
                     bytes: timeline.size(one.log, self.now),
-                    rate: timeline.rate(one.log, self.now, 2 * SECOND),
+                    rate: rate(one.log, 2 * SECOND),
+                    growth: rate(one.log, 2 * SECOND).max(rate(one.log, window)),
                     is_moving: !one.target.is_empty() || !one.members.incoming.is_empty(),
                     is_pinned: is_pinned(metadata, topic),
                     leader_racks: racks.clone(),
                 }
             }));
         }
-        Some(Layout {
-            settings: Settings::read(&self.scenario, metadata),
-            nodes: metadata.nodes().keys().map(machine).collect(),
-            partitions,
-        })
+        Some(Layout { settings, nodes: metadata.nodes().keys().map(machine).collect(), partitions })
     }
 }
