@@ -221,7 +221,7 @@ impl Trial<'_> {
     }
 }
 
-/// The offsets of an entry that none of its intact objects has.
+/// The offsets of an entry that a restore cannot take from an intact object.
 fn holes(store: &Store, place: PartitionId, entry: &CutEntry) -> Vec<Range<u64>> {
     let (mut holes, mut at) = (Vec::new(), entry.manifest.start.0);
     for (key, chunk) in entry.objects(place) {
@@ -237,6 +237,12 @@ fn holes(store: &Store, place: PartitionId, entry: &CutEntry) -> Vec<Range<u64>>
         chunks.any(|chunk| (chunk.name.base.0..chunk.next.0).contains(&offset))
     };
     holes.retain(|hole| !hole.is_empty() && (is_named(hole.start) || is_named(hole.end - 1)));
+    // A restore does not read tiered history, so no tail replaces a corrupt chunk there.
+    let is_corrupt =
+        |key: String| store.intact(&key).is_none() && store.bucket.objects.contains_key(&key);
+    let history = entry.manifest.objects().filter(|chunk| chunk.next <= entry.settled());
+    let corrupt = history.filter(|chunk| is_corrupt(chunk.name.key(place)));
+    holes.extend(corrupt.map(|chunk| chunk.name.base.0..chunk.next.0));
     holes
 }
 
