@@ -47,8 +47,9 @@ pub fn read<'a>(
     course: &Course,
     take: &mut Take<'_, 'a>,
 ) -> Result<Damage> {
+    let (due, damage) = (None, Vec::new());
     let mut reader =
-        Reader { log, course, next: 0, due: None, damage: Vec::new(), passed: 0, unread: 0 };
+        Reader { log, course, next: 0, due, is_guess: false, damage, passed: 0, unread: 0 };
     let mut until = None;
     let following = log.segments.iter().skip(1).map(|next| Some(next.base)).chain([None]);
     for (segment, following) in log.segments.iter().zip(following) {
@@ -74,8 +75,10 @@ struct Reader<'a, 'c> {
     course: &'c Course,
     /// The offset after the last intact batch.
     next: u64,
-    /// The offset at which the run of the previous batch goes on, unless damage hides it.
+    /// The offset at which the previous batch of this file ends, unless damage hides it.
     due: Option<u64>,
+    /// Whether that comes from a header that could not be verified.
+    is_guess: bool,
     damage: Vec<String>,
     /// How many of those places precede the last intact batch.
     passed: usize,
@@ -92,6 +95,9 @@ impl<'a> Reader<'a, '_> {
         take: &mut Take<'_, 'a>,
     ) -> Result<ControlFlow<u64>> {
         self.unread += from.bytes - from.position;
+        // Compaction may have left a gap at the start of the file.
+        let is_whole = from.position == 0 && !from.is_excerpt;
+        (self.due, self.is_guess) = (is_whole.then_some(from.base), true);
         let file = match disk.open(&from.path, Mode::Read) {
             Err(error) if error.kind() == ErrorKind::NotFound => None,
             file => Some(file.with_context(|| format!("cannot read {}", from.path.display()))?),
@@ -144,7 +150,12 @@ impl<'a> Reader<'a, '_> {
                 if is_unwanted && batch.check_crc().is_ok() {
                     continue;
                 }
-                if let Some(what) = self.wrong(&batch, from, position) {
+                let following = || {
+                    let mut base = [0; 8];
+                    fill(file.as_deref(), from, place, &mut base).ok()?;
+                    Some(u64::from_be_bytes(base))
+                };
+                if let Some(what) = self.wrong(&batch, from, position, following) {
                     let _ = self.damaged(from, &format!("the batch at byte {position}: {what}"));
                     // Its length may be what is corrupt.
                     if batch.check_crc().is_err() && after(position).is_some_and(|at| at < place) {
@@ -202,16 +213,35 @@ impl<'a> Reader<'a, '_> {
         ControlFlow::Continue(())
     }
 
-    /// Why the batch at byte `place` cannot be taken.
-    fn wrong(&mut self, batch: &BatchView<'_>, from: &KafkaSegment, place: u64) -> Option<String> {
+    /// Why the batch at byte `place` cannot be taken. `following` reads the base offset after it.
+    fn wrong(
+        &mut self,
+        batch: &BatchView<'_>,
+        from: &KafkaSegment,
+        place: u64,
+        following: impl FnOnce() -> Option<u64>,
+    ) -> Option<String> {
         let run = from.runs[..from.runs.partition_point(|run| run.position <= place)].last();
-        let previous = self.due.take();
-        let due = run.and_then(|run| if run.position == place { Some(run.base) } else { previous });
+        let (mut due, is_guess) = match run {
+            Some(run) if run.position == place => (Some(run.base), false),
+            Some(_) => (self.due, self.is_guess),
+            None => (self.due.filter(|_| from.is_dense), true),
+        };
+        let after = |base: u64| base.checked_add_signed(batch.last_offset_delta() as i64 + 1);
         if let Err(error) = batch.check_crc() {
+            (self.due, self.is_guess) = (due.and_then(after), true);
             return Some(error.to_string());
         }
-        self.due = due.and_then(|due| due.checked_add_signed(batch.last_offset_delta() as i64 + 1));
         let (base, epoch) = (batch.base_offset(), batch.partition_leader_epoch());
+        // No checksum covers a base offset, so a neighbour must confirm it.
+        if is_guess
+            && due.is_some_and(|due| due != base as u64)
+            && after(base as u64).is_some_and(|end| [from.next, following()].contains(&Some(end)))
+        {
+            due = Some(base as u64);
+        }
+        self.due = after(due.unwrap_or(base as u64));
+        self.is_guess = due.is_none_or(|due| is_guess && due != base as u64);
         if let Some(due) = due.filter(|due| *due != base as u64) {
             return Some(format!("got base offset {base}, expected {due}"));
         }
@@ -221,6 +251,10 @@ impl<'a> Reader<'a, '_> {
         let next = batch.next_offset();
         if base < self.next as i64 || next <= base {
             return Some(format!("got offsets {base} to {next}, expected {}", self.next));
+        }
+        if next as u64 <= from.base {
+            let start = from.base;
+            return Some(format!("got offsets {base} to {next}, but the file starts at {start}"));
         }
         let end = from.next.filter(|end| next as u64 > *end)?;
         Some(format!("got offsets {base} to {next}, but the file ends at offset {end}"))

@@ -45,6 +45,8 @@ pub struct KafkaSegment {
     pub position: u64,
     /// Whether only the batches from `base` on are wanted.
     pub is_excerpt: bool,
+    /// Whether each batch starts where the previous one ends, as in a node's directory.
+    pub is_dense: bool,
 }
 
 /// Batches of one leader epoch without a gap between them. No CRC covers a batch's base offset or

@@ -205,6 +205,7 @@ fn files(host: &dyn Host, dir: &Path, mut contents: Contents) -> KafkaLog {
             bytes: segment.bytes,
             written_ms,
             next: Some(segment.next.0),
+            is_dense: true,
             unwritten: contents.unwritten.remove(&segment.base).unwrap_or_default(),
             ..KafkaSegment::default()
         });

@@ -238,7 +238,8 @@ pub fn compare(
 /// replace the intact one.
 fn refuse_corrupt(disk: &dyn Disk, path: &Path, own: &Segment) -> Result<()> {
     let (base, next, bytes) = (own.base.0, Some(own.next.0), own.bytes);
-    let segment = KafkaSegment { path: path.into(), base, next, bytes, ..KafkaSegment::default() };
+    let (file, is_dense) = (path.into(), true);
+    let segment = KafkaSegment { path: file, base, next, bytes, is_dense, ..Default::default() };
     let log = KafkaLog { segments: vec![segment], ..KafkaLog::default() };
     let mut early = None;
     let damage = batches::read(disk, &log, &Course::default(), &mut |batch, _| {

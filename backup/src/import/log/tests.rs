@@ -152,3 +152,47 @@ fn a_transaction_from_before_the_log_start_is_aborted_on_both_sides_of_a_hole() 
     from.start = TIERED_END + 1;
     assert_eq!(copy(&from).doubted, [(PRODUCER, TIERED_END), (PRODUCER, TIERED_END + 2)]);
 }
+
+/// The offsets that are read from a node's segment with five batches, after `damage` has changed
+/// them.
+fn read_offsets(damage: impl Fn(&mut [Vec<u8>])) -> Vec<i64> {
+    let mut batches = Vec::from_iter((100..105).map(|offset| record(offset).build().to_vec()));
+    damage(&mut batches);
+    let bytes = Bytes::from(batches.concat());
+    let segment = KafkaSegment {
+        base: 100,
+        next: Some(105),
+        is_dense: true,
+        bytes: bytes.len() as u64,
+        unwritten: vec![(0, bytes)],
+        ..KafkaSegment::default()
+    };
+    let from = KafkaLog { segments: vec![segment], ..KafkaLog::default() };
+    let mut offsets = Vec::new();
+    let found = read(&Sink, &from, &Course::default(), &mut |batch, _| {
+        offsets.push(batch.base_offset());
+        Ok(ControlFlow::Continue(()))
+    });
+    assert_eq!(found.unwrap().places.len(), 5 - offsets.len());
+    offsets
+}
+
+#[test]
+fn a_corrupt_base_offset_loses_only_its_batch() {
+    for (index, bit) in (0..5).flat_map(|index| (0..64).map(move |bit| (index, bit))) {
+        let offsets = read_offsets(|batches| batches[index][bit / 8] ^= 1 << (bit % 8));
+        let others = Vec::from_iter((100..105).filter(|offset| *offset != 100 + index as i64));
+        assert_eq!(offsets, others, "bit {bit} of batch {index}");
+    }
+}
+
+#[test]
+fn base_offsets_are_verified_after_a_corrupt_batch() {
+    let offsets = read_offsets(|batches| {
+        batches[0][HEADER_SIZE] ^= 1;
+        batches[1][7] ^= 1;
+    });
+    assert_eq!(offsets, [102, 103, 104]);
+    // The last offset delta.
+    assert_eq!(read_offsets(|batches| batches[0][26] ^= 1), [101, 102, 103, 104]);
+}

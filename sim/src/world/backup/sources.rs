@@ -6,6 +6,7 @@ use super::failure;
 use super::host::Machine;
 use crate::failure::Failure;
 use crate::ledger::{Part, RecordId};
+use crate::scenario::Tool;
 use crate::world::replica_audit;
 use bytes::Bytes;
 use sordini_backup::disk::Disk;
@@ -20,8 +21,10 @@ use std::fmt::Write;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-/// The bytes of a batch's header that frame it: its length and its magic.
-const FRAMING: [usize; 5] = [8, 9, 10, 11, 16];
+/// The bytes of a batch's header that frame it: its length, its magic and its base offset.
+const FRAMING: [usize; 10] = [8, 9, 10, 11, 16, 3, 6, 7, 7, 7];
+/// The first of those. Kafka's offsets may have gaps, which hide a wrong base offset.
+const KAFKAS_FRAMING: usize = 5;
 /// Where the bytes begin that its CRC covers.
 const COVERED: usize = 21;
 
@@ -272,9 +275,11 @@ impl Machine<'_> {
         if is_removed {
             self.files.remove_file(&segment.path).expect("it was read");
         } else {
+            let is_kafkas = self.world.borrow().scenario.tool == Some(Tool::Import);
+            let framing = if is_kafkas { &FRAMING[..KAFKAS_FRAMING] } else { &FRAMING };
             let chance = &mut *self.chance.borrow_mut();
             let covered = COVERED + chance.index(size - COVERED);
-            let at = if chance.odds(1, 4) { *chance.pick(&FRAMING) } else { covered };
+            let at = if chance.odds(1, 4) { *chance.pick(framing) } else { covered };
             let mut bytes = self.files.content(&segment.path).to_vec();
             bytes[position + at] ^= 1 << chance.below(8);
             self.files.put(&segment.path, bytes);
