@@ -108,7 +108,7 @@ fn a_lowered_base_offset_does_not_replace_its_intact_backup() {
     bytes[7] = 0;
     fs::write(&segment, bytes).expect("written");
     let said = text(&run("backup", &backup, &data, &[]).stderr);
-    assert!(said.contains("below offset 1") && said.contains("only intact copy"), "{said}");
+    assert!(said.contains("offset 0, expected 1") && said.contains("only intact copy"), "{said}");
 }
 
 #[test]

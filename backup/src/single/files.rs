@@ -241,14 +241,9 @@ fn refuse_corrupt(disk: &dyn Disk, path: &Path, own: &Segment) -> Result<()> {
     let (file, is_dense) = (path.into(), true);
     let segment = KafkaSegment { path: file, base, next, bytes, is_dense, ..Default::default() };
     let log = KafkaLog { segments: vec![segment], ..KafkaLog::default() };
-    let mut early = None;
-    let damage = batches::read(disk, &log, &Course::default(), &mut |batch, _| {
-        if (batch.base_offset() as u64) < base {
-            early = Some(format!("{}: a batch begins below offset {base}", path.display()));
-        }
-        Ok(ControlFlow::Continue(()))
-    })?;
-    match damage.places.first().or(early.as_ref()).filter(|_| disk.exists(path)) {
+    let damage =
+        batches::read(disk, &log, &Course::default(), &mut |_, _| Ok(ControlFlow::Continue(())))?;
+    match damage.places.first().filter(|_| disk.exists(path)) {
         Some(what) => bail!(
             "{what}. The previous backup may have the only intact copy, and was kept: back up to a \
              new directory"
