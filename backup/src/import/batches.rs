@@ -151,6 +151,9 @@ impl<'a> Reader<'a, '_> {
                     continue;
                 }
                 let following = || {
+                    if place >= from.bytes {
+                        return from.next;
+                    }
                     let mut base = [0; 8];
                     fill(file.as_deref(), from, place, &mut base).ok()?;
                     Some(u64::from_be_bytes(base))
@@ -236,7 +239,7 @@ impl<'a> Reader<'a, '_> {
         // No checksum covers a base offset, so a neighbour must confirm it.
         if is_guess
             && due.is_some_and(|due| due != base as u64)
-            && after(base as u64).is_some_and(|end| [from.next, following()].contains(&Some(end)))
+            && after(base as u64).is_some_and(|end| following() == Some(end))
         {
             due = Some(base as u64);
         }

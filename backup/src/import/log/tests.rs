@@ -187,6 +187,11 @@ fn a_corrupt_base_offset_loses_only_its_batch() {
 }
 
 #[test]
+fn the_end_of_a_segment_confirms_only_its_last_batch() {
+    assert_eq!(read_offsets(|batches| batches[1][7] = 104), [100, 102, 103, 104]);
+}
+
+#[test]
 fn base_offsets_are_verified_after_a_corrupt_batch() {
     let offsets = read_offsets(|batches| {
         batches[0][HEADER_SIZE] ^= 1;
