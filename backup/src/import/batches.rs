@@ -4,10 +4,11 @@ use super::kafka::{KafkaLog, KafkaSegment};
 use crate::disk::{Disk, File, Mode};
 use crate::host::Course;
 use anyhow::{Context, Result, ensure};
-use sordini_wire::batch::{BatchView, walk};
+use bytes::Bytes;
+use sordini_wire::batch::{BatchView, HEADER_SIZE, Header, stamp, walk};
 use std::cell::LazyCell;
 use std::io::{self, ErrorKind};
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// How much is read at a time, but for a larger batch.
@@ -47,9 +48,9 @@ pub fn read<'a>(
     course: &Course,
     take: &mut Take<'_, 'a>,
 ) -> Result<Damage> {
-    let (due, damage) = (None, Vec::new());
+    let (due, epoch, damage) = (None, i32::MIN, Vec::new());
     let mut reader =
-        Reader { log, course, next: 0, due, is_guess: false, damage, passed: 0, unread: 0 };
+        Reader { log, course, next: 0, epoch, due, is_guess: false, damage, passed: 0, unread: 0 };
     let mut until = None;
     let following = log.segments.iter().skip(1).map(|next| Some(next.base)).chain([None]);
     for (segment, following) in log.segments.iter().zip(following) {
@@ -75,6 +76,8 @@ struct Reader<'a, 'c> {
     course: &'c Course,
     /// The offset after the last intact batch.
     next: u64,
+    /// That batch's leader epoch.
+    epoch: i32,
     /// The offset at which the previous batch of this file ends, unless damage hides it.
     due: Option<u64>,
     /// Whether that comes from a header that could not be verified.
@@ -150,14 +153,7 @@ impl<'a> Reader<'a, '_> {
                 if is_unwanted && batch.check_crc().is_ok() {
                     continue;
                 }
-                let following = || {
-                    if place >= from.bytes {
-                        return from.next;
-                    }
-                    let mut base = [0; 8];
-                    fill(file.as_deref(), from, place, &mut base).ok()?;
-                    Some(u64::from_be_bytes(base))
-                };
+                let following = Following { file: file.as_deref(), from, position: place };
                 if let Some(what) = self.wrong(&batch, from, position, following) {
                     let _ = self.damaged(from, &format!("the batch at byte {position}: {what}"));
                     // Its length may be what is corrupt.
@@ -173,6 +169,10 @@ impl<'a> Reader<'a, '_> {
                     known = known.min(self.passed);
                 }
                 let follows_damage = self.follows_damage(base);
+                self.epoch = self.epoch_of(&batch, from);
+                let corrected = (self.epoch != batch.partition_leader_epoch())
+                    .then(|| stamp(Bytes::copy_from_slice(batch.bytes()), base as i64, self.epoch));
+                let batch = corrected.as_deref().map_or(Ok(batch), BatchView::parse)?;
                 if take(&batch, Origin { segment: from, position, follows_damage })?.is_break() {
                     return Ok(ControlFlow::Break(base));
                 }
@@ -204,6 +204,16 @@ impl<'a> Reader<'a, '_> {
         })
     }
 
+    /// The leader epoch that a batch must have. No checksum covers its own, and followers refuse
+    /// batches whose epochs decrease. Kafka's epoch history may be out of date, unlike a node's.
+    fn epoch_of(&self, batch: &BatchView<'_>, from: &KafkaSegment) -> i32 {
+        let (base, history) = (batch.base_offset() as u64, &self.log.history);
+        match history[..history.partition_point(|(_, start)| *start <= base)].last() {
+            Some((epoch, _)) if from.is_dense => *epoch as i32,
+            _ => batch.partition_leader_epoch().max(self.epoch),
+        }
+    }
+
     /// Whether there is damage between the last intact batch and an offset.
     fn follows_damage(&self, offset: u64) -> bool {
         let mut lost = self.log.lost.iter();
@@ -216,13 +226,13 @@ impl<'a> Reader<'a, '_> {
         ControlFlow::Continue(())
     }
 
-    /// Why the batch at byte `place` cannot be taken. `following` reads the base offset after it.
+    /// Why the batch at byte `place` cannot be taken.
     fn wrong(
         &mut self,
         batch: &BatchView<'_>,
         from: &KafkaSegment,
         place: u64,
-        following: impl FnOnce() -> Option<u64>,
+        following: Following<'_>,
     ) -> Option<String> {
         let run = from.runs[..from.runs.partition_point(|run| run.position <= place)].last();
         let (mut due, is_guess) = match run {
@@ -239,9 +249,17 @@ impl<'a> Reader<'a, '_> {
         // No checksum covers a base offset, so a neighbour must confirm it.
         if is_guess
             && due.is_some_and(|due| due != base as u64)
-            && after(base as u64).is_some_and(|end| following() == Some(end))
+            && after(base as u64).is_some_and(|end| following.base() == Some(end))
         {
             due = Some(base as u64);
+        }
+        // Most of Kafka's batches follow the previous one, and need no further reads.
+        if due.is_none()
+            && self.due != Some(base as u64)
+            && let Some(start) = self.contradicted(batch, following)
+        {
+            self.due = None;
+            return Some(format!("got base offset {base}, but the next batch starts at {start}"));
         }
         self.due = after(due.unwrap_or(base as u64));
         self.is_guess = due.is_none_or(|due| is_guess && due != base as u64);
@@ -261,6 +279,56 @@ impl<'a> Reader<'a, '_> {
         }
         let end = from.next.filter(|end| next as u64 > *end)?;
         Some(format!("got offsets {base} to {next}, but the file ends at offset {end}"))
+    }
+
+    /// The next batch's base offset, if it and the one after it both contradict this batch's. One
+    /// alone could be the corrupt one.
+    fn contradicted(&self, batch: &BatchView<'_>, following: Following<'_>) -> Option<u64> {
+        let count = u64::try_from(batch.last_offset_delta()).ok()? + 1;
+        let end = (batch.base_offset() as u64).wrapping_add(count);
+        let (offsets, after) = following.batch()?;
+        let (start, is_dense) = (offsets.start, following.from.is_dense);
+        // The zeroes at the end of a file leave no room for this batch.
+        let has_room = start >= self.next + count;
+        let is_contradicted = has_room
+            && match is_dense {
+                true => start != end && after.base()? == offsets.end,
+                false => start < end && after.base()? < end.saturating_add(offsets.end - start),
+            };
+        is_contradicted.then_some(start)
+    }
+}
+
+/// The part of a segment after a batch.
+#[derive(Clone, Copy)]
+struct Following<'a> {
+    file: Option<&'a dyn File>,
+    from: &'a KafkaSegment,
+    position: u64,
+}
+
+impl Following<'_> {
+    /// The offset at which it starts.
+    fn base(self) -> Option<u64> {
+        if self.position >= self.from.bytes {
+            return self.from.next;
+        }
+        let mut base = [0; 8];
+        fill(self.file, self.from, self.position, &mut base).ok()?;
+        Some(u64::from_be_bytes(base))
+    }
+
+    /// The unverified offsets of its first batch, and the part after that.
+    fn batch(self) -> Option<(Range<u64>, Self)> {
+        if self.position >= self.from.bytes {
+            return None;
+        }
+        let mut bytes = [0; HEADER_SIZE];
+        fill(self.file, self.from, self.position, &mut bytes).ok()?;
+        let header = Header::peek(&bytes).ok()??;
+        let start = u64::try_from(header.base_offset()).ok()?;
+        let end = start + u64::try_from(header.last_offset_delta()).ok()? + 1;
+        Some((start..end, Following { position: self.position + header.size() as u64, ..self }))
     }
 }
 

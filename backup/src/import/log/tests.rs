@@ -153,27 +153,43 @@ fn a_transaction_from_before_the_log_start_is_aborted_on_both_sides_of_a_hole() 
     assert_eq!(copy(&from).doubted, [(PRODUCER, TIERED_END), (PRODUCER, TIERED_END + 2)]);
 }
 
-/// The offsets that are read from a node's segment with five batches, after `damage` has changed
-/// them.
-fn read_offsets(damage: impl Fn(&mut [Vec<u8>])) -> Vec<i64> {
-    let mut batches = Vec::from_iter((100..105).map(|offset| record(offset).build().to_vec()));
+/// A log with one segment, which has a batch at each of these offsets, as `damage` leaves them.
+fn damaged(offsets: &[u64], damage: impl Fn(&mut [Vec<u8>])) -> KafkaLog {
+    let batch = |offset: &u64| record(*offset).leader_epoch(3).build().to_vec();
+    let mut batches = Vec::from_iter(offsets.iter().map(batch));
     damage(&mut batches);
     let bytes = Bytes::from(batches.concat());
     let segment = KafkaSegment {
-        base: 100,
-        next: Some(105),
-        is_dense: true,
+        base: offsets[0],
         bytes: bytes.len() as u64,
         unwritten: vec![(0, bytes)],
         ..KafkaSegment::default()
     };
-    let from = KafkaLog { segments: vec![segment], ..KafkaLog::default() };
-    let mut offsets = Vec::new();
-    let found = read(&Sink, &from, &Course::default(), &mut |batch, _| {
+    KafkaLog { segments: vec![segment], ..KafkaLog::default() }
+}
+
+/// The same in a node's directory, with the offsets 100 to 104.
+fn damaged_on_node(damage: impl Fn(&mut [Vec<u8>])) -> KafkaLog {
+    let mut log = damaged(&[100, 101, 102, 103, 104], damage);
+    (log.segments[0].next, log.segments[0].is_dense) = (Some(105), true);
+    KafkaLog { history: vec![(1, 0), (3, 100), (4, 105)], ..log }
+}
+
+/// The base offsets and leader epochs that are read, and the number of damaged places.
+fn read_headers(from: &KafkaLog) -> (Vec<i64>, Vec<i32>, usize) {
+    let (mut offsets, mut epochs) = (Vec::new(), Vec::new());
+    let found = read(&Sink, from, &Course::default(), &mut |batch, _| {
+        batch.check_crc()?;
         offsets.push(batch.base_offset());
+        epochs.push(batch.partition_leader_epoch());
         Ok(ControlFlow::Continue(()))
     });
-    assert_eq!(found.unwrap().places.len(), 5 - offsets.len());
+    (offsets, epochs, found.unwrap().places.len())
+}
+
+fn read_offsets(damage: impl Fn(&mut [Vec<u8>])) -> Vec<i64> {
+    let (offsets, _, places) = read_headers(&damaged_on_node(damage));
+    assert_eq!(places, 5 - offsets.len());
     offsets
 }
 
@@ -200,4 +216,48 @@ fn base_offsets_are_verified_after_a_corrupt_batch() {
     assert_eq!(offsets, [102, 103, 104]);
     // The last offset delta.
     assert_eq!(read_offsets(|batches| batches[0][26] ^= 1), [101, 102, 103, 104]);
+}
+
+#[test]
+fn a_base_offset_is_verified_where_reading_starts_within_a_file() {
+    for bit in 0..64 {
+        let mut log = damaged_on_node(|batches| batches[1][bit / 8] ^= 1 << (bit % 8));
+        log.segments[0].position = log.segments[0].bytes / 5;
+        let (offsets, _, places) = read_headers(&log);
+        assert_eq!((offsets, places), (vec![102, 103, 104], 1), "bit {bit}");
+    }
+}
+
+#[test]
+fn a_corrupt_base_offset_of_kafkas_does_not_hide_later_batches() {
+    // Compaction has left gaps in the second log. The flips take an offset beyond all others.
+    for all in [[100, 101, 102, 103, 104], [100, 104, 105, 109, 120]] {
+        for (index, bit) in (0..3).flat_map(|index| (0..56).map(move |bit| (index, bit))) {
+            let log = damaged(&all, |batches| batches[index][bit / 8] ^= 1 << (bit % 8));
+            let others = all.iter().filter(|offset| **offset != all[index]);
+            let others = Vec::from_iter(others.map(|offset| *offset as i64));
+            let (offsets, _, places) = read_headers(&log);
+            assert_eq!((offsets, places), (others, 1), "bit {bit} of batch {index} in {all:?}");
+        }
+    }
+}
+
+#[test]
+fn a_batch_after_a_gap_is_not_blamed_for_what_follows() {
+    let lowered = damaged(&[100, 102, 103, 104], |batches| batches[2][7] = 102);
+    assert_eq!(read_headers(&lowered), (vec![100, 102, 104], vec![3; 3], 1));
+    let preallocated = damaged(&[100, 102], |batches| batches[1].extend([0; 200]));
+    assert_eq!(read_headers(&preallocated).0, [100, 102]);
+}
+
+#[test]
+fn a_corrupt_leader_epoch_loses_nothing() {
+    for (index, bit) in (0..5).flat_map(|index| (0..32).map(move |bit| (index, bit))) {
+        let flip = |batches: &mut [Vec<u8>]| batches[index][12 + bit / 8] ^= 1 << (bit % 8);
+        let all = Vec::from_iter(100..105);
+        assert_eq!(read_headers(&damaged_on_node(flip)), (all.clone(), vec![3; 5], 0));
+        let (offsets, epochs, places) = read_headers(&damaged(&[100, 101, 102, 103, 104], flip));
+        assert_eq!((offsets, places), (all, 0));
+        assert!(epochs.is_sorted(), "{epochs:?}");
+    }
 }

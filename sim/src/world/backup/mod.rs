@@ -202,6 +202,9 @@ impl Trial<'_> {
             }
         }
         self.check_late_return()?;
+        if matches!(self.tool, Tool::Restore | Tool::Import) {
+            self.machine.check_epochs(Path::new(TARGET))?;
+        }
         let restored = self.serve()?;
         for (place, log) in &mut original {
             log.holes = self.machine.store.borrow().losses.offsets(*place);

@@ -25,6 +25,8 @@ use std::path::{Path, PathBuf};
 const FRAMING: [usize; 10] = [8, 9, 10, 11, 16, 3, 6, 7, 7, 7];
 /// The first of those. Kafka's offsets may have gaps, which hide a wrong base offset.
 const KAFKAS_FRAMING: usize = 5;
+/// The bytes of its leader epoch.
+const LEADER_EPOCH: Range<usize> = 12..16;
 /// Where the bytes begin that its CRC covers.
 const COVERED: usize = 21;
 
@@ -275,16 +277,40 @@ impl Machine<'_> {
         if is_removed {
             self.files.remove_file(&segment.path).expect("it was read");
         } else {
-            let is_kafkas = self.world.borrow().scenario.tool == Some(Tool::Import);
+            let tool = self.world.borrow().scenario.tool;
+            let is_kafkas = tool == Some(Tool::Import);
             let framing = if is_kafkas { &FRAMING[..KAFKAS_FRAMING] } else { &FRAMING };
             let chance = &mut *self.chance.borrow_mut();
             let covered = COVERED + chance.index(size - COVERED);
             let at = if chance.odds(1, 4) { *chance.pick(framing) } else { covered };
             let mut bytes = self.files.content(&segment.path).to_vec();
             bytes[position + at] ^= 1 << chance.below(8);
+            // A node knows its epochs, so a corrupt one in the file's first batch must cost nothing.
+            if tool == Some(Tool::Restore) {
+                bytes[LEADER_EPOCH][covered / 8 % LEADER_EPOCH.len()] ^= 1 << (covered % 8);
+            }
             self.files.put(&segment.path, bytes);
         }
         Some((segment, is_removed))
+    }
+
+    /// Followers refuse a log whose leader epochs decrease, which a single broker does not show.
+    pub fn check_epochs(&self, data: &Path) -> Result<(), Failure> {
+        let mut epochs = BTreeMap::new();
+        for (path, bytes) in self.files.contents(data) {
+            let is_segment = path.extension().is_some_and(|extension| extension == "log");
+            let Some(dir) = path.parent().filter(|_| is_segment) else { continue };
+            let last = epochs.entry(dir.to_owned()).or_insert(i32::MIN);
+            for placed in walk(&bytes).map_while(Result::ok) {
+                let epoch = placed.batch.partition_leader_epoch();
+                if epoch < *last {
+                    let path = path.display();
+                    return Err(failure(format!("{path} has leader epoch {epoch} after {last}")));
+                }
+                *last = epoch;
+            }
+        }
+        Ok(())
     }
 }
 
