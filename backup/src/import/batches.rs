@@ -4,8 +4,7 @@ use super::kafka::{KafkaLog, KafkaSegment};
 use crate::disk::{Disk, File, Mode};
 use crate::host::Course;
 use anyhow::{Context, Result, ensure};
-use bytes::Bytes;
-use sordini_wire::batch::{BatchView, HEADER_SIZE, Header, stamp, walk};
+use sordini_wire::batch::{BatchView, HEADER_SIZE, Header, walk};
 use std::cell::LazyCell;
 use std::io::{self, ErrorKind};
 use std::ops::{ControlFlow, Range};
@@ -48,9 +47,9 @@ pub fn read<'a>(
     course: &Course,
     take: &mut Take<'_, 'a>,
 ) -> Result<Damage> {
-    let (due, epoch, damage) = (None, i32::MIN, Vec::new());
+    let (due, damage) = (None, Vec::new());
     let mut reader =
-        Reader { log, course, next: 0, epoch, due, is_guess: false, damage, passed: 0, unread: 0 };
+        Reader { log, course, next: 0, due, is_guess: false, damage, passed: 0, unread: 0 };
     let mut until = None;
     let following = log.segments.iter().skip(1).map(|next| Some(next.base)).chain([None]);
     for (segment, following) in log.segments.iter().zip(following) {
@@ -76,8 +75,6 @@ struct Reader<'a, 'c> {
     course: &'c Course,
     /// The offset after the last intact batch.
     next: u64,
-    /// That batch's leader epoch.
-    epoch: i32,
     /// The offset at which the previous batch of this file ends, unless damage hides it.
     due: Option<u64>,
     /// Whether that comes from a header that could not be verified.
@@ -169,10 +166,6 @@ impl<'a> Reader<'a, '_> {
                     known = known.min(self.passed);
                 }
                 let follows_damage = self.follows_damage(base);
-                self.epoch = self.epoch_of(&batch, from);
-                let corrected = (self.epoch != batch.partition_leader_epoch())
-                    .then(|| stamp(Bytes::copy_from_slice(batch.bytes()), base as i64, self.epoch));
-                let batch = corrected.as_deref().map_or(Ok(batch), BatchView::parse)?;
                 if take(&batch, Origin { segment: from, position, follows_damage })?.is_break() {
                     return Ok(ControlFlow::Break(base));
                 }
@@ -202,16 +195,6 @@ impl<'a> Reader<'a, '_> {
             Some(next) => self.damaged(from, &format!("ends at offset {}, not {next}", self.next)),
             None => ControlFlow::Continue(()),
         })
-    }
-
-    /// The leader epoch that a batch must have. No checksum covers its own, and followers refuse
-    /// batches whose epochs decrease. Kafka's epoch history may be out of date, unlike a node's.
-    fn epoch_of(&self, batch: &BatchView<'_>, from: &KafkaSegment) -> i32 {
-        let (base, history) = (batch.base_offset() as u64, &self.log.history);
-        match history[..history.partition_point(|(_, start)| *start <= base)].last() {
-            Some((epoch, _)) if from.is_dense => *epoch as i32,
-            _ => batch.partition_leader_epoch().max(self.epoch),
-        }
     }
 
     /// Whether there is damage between the last intact batch and an offset.

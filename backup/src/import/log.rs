@@ -169,6 +169,10 @@ fn copy_from(
     }
     let (mut gap, mut is_compacted) = (None, job.is_compacted);
     let mut damage = read(host, from, course, &mut |batch, origin| {
+        // Kafka's epoch history may be out of date, unlike a node's.
+        let history = if origin.segment.is_dense { &from.history[..] } else { &[] };
+        let corrected = corrected(batch, history, copy.saved.history.last())?;
+        let batch = &corrected.as_ref().map_or(*batch, Batch::view);
         let skipped = copy.saved.end.0.max(start)..batch.base_offset() as u64;
         // A backup has a batch without records where its cluster had a gap.
         let passed =
@@ -289,6 +293,28 @@ fn read<'a>(
         true => batches::read(host.disk(), log, course, take),
         false => chunks::read(host, log, course, take),
     }
+}
+
+/// The batch with the leader epoch that it must have, if it has another. No checksum covers that
+/// field, and followers refuse a log whose epochs decrease.
+fn corrected(
+    batch: &BatchView<'_>,
+    history: &[(u32, u64)],
+    previous: Option<u32>,
+) -> Result<Option<Batch>> {
+    let own = batch.partition_leader_epoch();
+    let begun = history.partition_point(|(_, start)| *start <= batch.base_offset() as u64);
+    let epoch = match (history[..begun].last(), history.first()) {
+        (Some((known, _)), _) => *known as i32,
+        // The history is trimmed to the log start, but the first segment may begin earlier.
+        (None, Some((first, _))) => own.min(*first as i32),
+        (None, None) => own,
+    };
+    let epoch = epoch.max(previous.unwrap_or(0) as i32);
+    if epoch == own {
+        return Ok(None);
+    }
+    Ok(Some(Batch::parse(Bytes::copy_from_slice(batch.bytes()))?.with_leader_epoch(epoch)))
 }
 
 /// The replacement of a commit marker that a recovery point has taken back.

@@ -8,6 +8,7 @@ use crate::import::kafka::KafkaSegment;
 use sordini_core::chunk::ChunkBuilder;
 use sordini_core::metadata::remote::ChunkName;
 use sordini_log::LogId;
+use sordini_wire::batch::Stamp;
 use sordini_wire::codec::Codec;
 use sordini_wire::error::ErrorCode;
 use std::io::{self, ErrorKind};
@@ -175,20 +176,18 @@ fn damaged_on_node(damage: impl Fn(&mut [Vec<u8>])) -> KafkaLog {
     KafkaLog { history: vec![(1, 0), (3, 100), (4, 105)], ..log }
 }
 
-/// The base offsets and leader epochs that are read, and the number of damaged places.
-fn read_headers(from: &KafkaLog) -> (Vec<i64>, Vec<i32>, usize) {
-    let (mut offsets, mut epochs) = (Vec::new(), Vec::new());
+/// The base offsets that are read, and the number of damaged places.
+fn read_log(from: &KafkaLog) -> (Vec<i64>, usize) {
+    let mut offsets = Vec::new();
     let found = read(&Sink, from, &Course::default(), &mut |batch, _| {
-        batch.check_crc()?;
         offsets.push(batch.base_offset());
-        epochs.push(batch.partition_leader_epoch());
         Ok(ControlFlow::Continue(()))
     });
-    (offsets, epochs, found.unwrap().places.len())
+    (offsets, found.unwrap().places.len())
 }
 
 fn read_offsets(damage: impl Fn(&mut [Vec<u8>])) -> Vec<i64> {
-    let (offsets, _, places) = read_headers(&damaged_on_node(damage));
+    let (offsets, places) = read_log(&damaged_on_node(damage));
     assert_eq!(places, 5 - offsets.len());
     offsets
 }
@@ -223,8 +222,7 @@ fn a_base_offset_is_verified_where_reading_starts_within_a_file() {
     for bit in 0..64 {
         let mut log = damaged_on_node(|batches| batches[1][bit / 8] ^= 1 << (bit % 8));
         log.segments[0].position = log.segments[0].bytes / 5;
-        let (offsets, _, places) = read_headers(&log);
-        assert_eq!((offsets, places), (vec![102, 103, 104], 1), "bit {bit}");
+        assert_eq!(read_log(&log), (vec![102, 103, 104], 1), "bit {bit}");
     }
 }
 
@@ -236,8 +234,7 @@ fn a_corrupt_base_offset_of_kafkas_does_not_hide_later_batches() {
             let log = damaged(&all, |batches| batches[index][bit / 8] ^= 1 << (bit % 8));
             let others = all.iter().filter(|offset| **offset != all[index]);
             let others = Vec::from_iter(others.map(|offset| *offset as i64));
-            let (offsets, _, places) = read_headers(&log);
-            assert_eq!((offsets, places), (others, 1), "bit {bit} of batch {index} in {all:?}");
+            assert_eq!(read_log(&log), (others, 1), "bit {bit} of batch {index} in {all:?}");
         }
     }
 }
@@ -245,19 +242,29 @@ fn a_corrupt_base_offset_of_kafkas_does_not_hide_later_batches() {
 #[test]
 fn a_batch_after_a_gap_is_not_blamed_for_what_follows() {
     let lowered = damaged(&[100, 102, 103, 104], |batches| batches[2][7] = 102);
-    assert_eq!(read_headers(&lowered), (vec![100, 102, 104], vec![3; 3], 1));
+    assert_eq!(read_log(&lowered), (vec![100, 102, 104], 1));
     let preallocated = damaged(&[100, 102], |batches| batches[1].extend([0; 200]));
-    assert_eq!(read_headers(&preallocated).0, [100, 102]);
+    assert_eq!(read_log(&preallocated).0, [100, 102]);
 }
 
 #[test]
-fn a_corrupt_leader_epoch_loses_nothing() {
+fn a_corrupt_leader_epoch_does_not_reach_a_nodes_restored_history() {
     for (index, bit) in (0..5).flat_map(|index| (0..32).map(move |bit| (index, bit))) {
-        let flip = |batches: &mut [Vec<u8>]| batches[index][12 + bit / 8] ^= 1 << (bit % 8);
-        let all = Vec::from_iter(100..105);
-        assert_eq!(read_headers(&damaged_on_node(flip)), (all.clone(), vec![3; 5], 0));
-        let (offsets, epochs, places) = read_headers(&damaged(&[100, 101, 102, 103, 104], flip));
-        assert_eq!((offsets, places), (all, 0));
-        assert!(epochs.is_sorted(), "{epochs:?}");
+        let mut log = damaged_on_node(|batches| batches[index][12 + bit / 8] ^= 1 << (bit % 8));
+        let moved = copy(&log);
+        assert_eq!(moved.saved.history.entries(), [(3, 100)], "bit {bit} of batch {index}");
+        assert_eq!((moved.records, moved.damage.len()), (vec![5], 0));
+        log.history = vec![(3, 102)];
+        assert_eq!(copy(&log).saved.history.last(), Some(3), "before the history's start");
     }
+}
+
+#[test]
+fn a_decreasing_leader_epoch_is_raised_and_nothing_else_changes() {
+    let stamp = Stamp { base_offset: 100, leader_epoch: 3, append_time: Some(500) };
+    let batch = stamp.stamp(record(100).build_batch());
+    assert!(corrected(&batch.view(), &[], Some(3)).unwrap().is_none());
+    let raised = corrected(&batch.view(), &[], Some(7)).unwrap().unwrap();
+    assert_eq!(raised.partition_leader_epoch(), 7);
+    assert_eq!(raised.bytes()[16..], batch.bytes()[16..]);
 }
