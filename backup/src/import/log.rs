@@ -169,6 +169,10 @@ fn copy_from(
     }
     let (mut gap, mut is_compacted) = (None, job.is_compacted);
     let mut damage = read(host, from, course, &mut |batch, origin| {
+        // The chunks have these. Here their transactions would seem to be the log's first ones.
+        if copy.markers.is_some() && batch.next_offset() as u64 <= start.min(from.tiered.end.0) {
+            return Ok(ControlFlow::Continue(()));
+        }
         // Kafka's epoch history may be out of date, unlike a node's.
         let history = if origin.segment.is_dense { &from.history[..] } else { &[] };
         let corrected = corrected(batch, history, copy.saved.history.last())?;

@@ -154,6 +154,17 @@ fn a_transaction_from_before_the_log_start_is_aborted_on_both_sides_of_a_hole() 
     assert_eq!(copy(&from).doubted, [(PRODUCER, TIERED_END), (PRODUCER, TIERED_END + 2)]);
 }
 
+#[test]
+fn a_transaction_that_begins_in_the_tiered_part_of_a_segment_is_committed() {
+    let [first, last] =
+        [0, 1].map(|n| record(TIERED_END - 1 + n as u64).producer(PRODUCER, 0, n).transactional());
+    let mut from =
+        log(TIERED_END - 1, TIERED_END + 3, [first, last, record(TIERED_END + 2)].into_iter());
+    (from.start, from.lost[0]) = (TIERED_END, TIERED_END + 1..TIERED_END + 2);
+    (from.tiered_commits.at, from.tiered_commits.epochs) = (TIERED_END, [(PRODUCER, 0)].into());
+    assert_eq!(copy(&from).ended, [(PRODUCER, TIERED_END, Marker::Commit)]);
+}
+
 /// A log with one segment, which has a batch at each of these offsets, as `damage` leaves them.
 fn damaged(offsets: &[u64], damage: impl Fn(&mut [Vec<u8>])) -> KafkaLog {
     let batch = |offset: &u64| record(*offset).leader_epoch(3).build().to_vec();
