@@ -56,6 +56,7 @@ class Tiered(soak.Cluster):
         self.directory, self.program, self.security = directory, program, security
         self.ids = range(1, size + 1)
         self.listen = {node: reserve_address() for node in self.ids}
+        self.http = {node: reserve_address() for node in self.ids}
         self.peers = ",".join(f"{node}@{reserve_address()}" for node in self.ids)
         self.addresses = ",".join(self.listen.values())
         self.running = Processes(directory)
@@ -80,6 +81,7 @@ class Tiered(soak.Cluster):
         command = [self.program, "serve", "--node", str(node)]
         command += ["--peers", self.peers] if len(self.ids) > 1 else []
         command += ["--listen", self.listen[node], "--data", str(self.data(node))]
+        command += ["--http", self.http[node]]
         command += [f"--set={setting}" for setting in settings]
         preload = {"LD_PRELOAD": str(self.library), "HANG_FILE": str(self.hang_file(node))}
         self.running.launch(node, command, os.environ | preload)
