@@ -136,8 +136,10 @@ impl Promise {
             let is_ahead = partition.end() > partition.high_watermark();
             promise.has_uncommitted_metadata |= partition.log == LogId::METADATA && is_ahead;
         }
+        // A node that is still recovering shows none of its partitions.
         for (key, start) in &world.store.logged_starts {
-            promise.offsets.entry(*key).and_modify(|known| known.0 = known.0.max(*start));
+            let known = promise.offsets.entry(*key).or_default();
+            known.0 = known.0.max(*start);
         }
         for (id, sent) in world.ledger.sent() {
             let Some(offset) = sent.sure() else { continue };
