@@ -43,6 +43,7 @@ counts! {
     StoreRequests "requests to the store";
     StoreRead "bytes read from the store";
     Uploaded "bytes of records uploaded";
+    PointsUploaded "bytes of recovery points uploaded";
     Upsets "faults, exits, elections and new replicas";
     NodeSeconds "seconds times nodes";
     LinkSeconds "seconds times links";

@@ -56,9 +56,11 @@ bounds! {
 
     StoreReads "reads from the store",
     Rule::Total(StoreRead, &[
-        (4, Delivered), (4, Uploaded), (4 * KIB, Requests), (64 * KIB, NodeSeconds),
+        (4, Delivered), (4, Uploaded), (1, PointsUploaded), (4 * KIB, Requests),
+        (64 * KIB, NodeSeconds),
     ]),
-    "a read takes whole blocks, merges read what was uploaded, and the scrubber takes 32 KiB/s";
+    "a read takes whole blocks, merges read what was uploaded, a recovery point is read back \
+     before its predecessor is deleted, and the scrubber takes 32 KiB/s";
 
     Appends "appends",
     Rule::Total(Appended, &[(8, RequestBytes), (KIB, Upsets), (8 * KIB, NodeSeconds)]),

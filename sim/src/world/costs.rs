@@ -13,7 +13,7 @@ use crate::heap::{MS, Nanos, SECOND};
 use crate::marks::Mark;
 use bytes::Bytes;
 use sordini_btree::BTreeMap;
-use sordini_core::metadata::remote::ChunkName;
+use sordini_core::metadata::remote::{ChunkName, CutId};
 use sordini_core::peers::frame::Frame;
 use sordini_core::seam::store::{StoreOk, StoreRequest, StoreResult};
 use sordini_core::seam::{Body, ConnId, Lane, Part};
@@ -239,10 +239,11 @@ impl World {
     pub(super) fn count_store_request(&mut self, node: u32, request: &StoreRequest, fails: bool) {
         let meter = &mut self.meter;
         meter.totals[Count::StoreRequests] += 1;
-        if let StoreRequest::Put { key, body } = request
-            && ChunkName::parse(key).or_else(|| ChunkName::parse_tail(key)).is_some()
-        {
-            let len = body.iter().map(|part| part.len() as u64).sum::<u64>();
+        let StoreRequest::Put { key, body } = request else { return };
+        let len = body.iter().map(|part| part.len() as u64).sum::<u64>();
+        if CutId::parse(key).is_some() {
+            meter.totals[Count::PointsUploaded] += if fails { 0 } else { len };
+        } else if ChunkName::parse(key).or_else(|| ChunkName::parse_tail(key)).is_some() {
             *meter.sent.entry(node).or_default() += len;
             meter.totals[Count::Uploaded] += if fails { 0 } else { len };
             meter.idle.uploaded_at = self.now;
