@@ -152,7 +152,7 @@ pub struct Node {
     timer_at: Nanos,
     /// The deadline of the process after its last turn.
     deadline: Option<Mono>,
-    /// How many turns in a row have ended with a deadline that was already due.
+    /// How many ticks in a row have ended with a deadline that was already due.
     overdue_turns: u32,
     pub(super) turns: Chance,
     pub(super) disk: Chance,
@@ -282,15 +282,17 @@ impl Node {
         (from.0..to.0).all(|at| spans.iter().any(|(from, to)| (*from..*to).contains(&at)))
     }
 
-    /// After a turn: a deadline that stays due keeps a real event loop at 100% of a core.
-    fn check_spinning(&mut self, now: Mono) -> Result<(), Failure> {
+    /// After a turn: a deadline that stays due keeps a real event loop at 100% of a core. While
+    /// a timer is late, the turns without its tick cannot meet the deadline.
+    fn check_spinning(&mut self, now: Mono, has_ticked: bool) -> Result<(), Failure> {
         let is_overdue = self.deadline.is_some_and(|due| due <= now);
-        self.overdue_turns = if is_overdue { self.overdue_turns + 1 } else { 0 };
+        self.overdue_turns =
+            if is_overdue { self.overdue_turns + u32::from(has_ticked) } else { 0 };
         if self.overdue_turns <= OVERDUE_TURNS_MAX {
             return Ok(());
         }
         let what = format!(
-            "node {} spins: {OVERDUE_TURNS_MAX} turns in a row have ended with a deadline due",
+            "node {} spins: {OVERDUE_TURNS_MAX} ticks in a row have ended with a deadline due",
             self.id
         );
         Err(Failure::new(crate::progress::NO_HANG, what))
@@ -441,6 +443,7 @@ impl World {
         }
         let count = node.inbox.len().min(EVENTS_PER_TURN_MAX);
         let idle = count == node.inbox.len();
+        let has_ticked = node.inbox[..count].iter().any(|event| matches!(event, Event::Tick));
         let validated_ns = node.shard.inline_validation_ns();
         let told = story.is_some().then(Vec::new);
         let mut events = node.inbox.drain(..count).inspect(|event| {
@@ -477,7 +480,7 @@ impl World {
         }
         if alive {
             self.effects(id);
-            self.nodes[id as usize].check_spinning(at.mono)?;
+            self.nodes[id as usize].check_spinning(at.mono, has_ticked)?;
             self.check_audit_events(id)?;
             self.check_manifests(id)?;
             self.check_returned(id)?;
