@@ -242,16 +242,8 @@ impl Case<'_> {
             return Ok(());
         };
         let key = |offset| (self.window.topic.clone(), self.partition, offset);
-        for (offset, history) in &self.window.records {
-            let dead = history.acks.iter().find(|ack| {
-                let is_last = ack.of.count == self.group.settings.attempts;
-                (ack.verdict == Verdict::Reject || ack.verdict == Verdict::Release && is_last)
-                    && ack.confirmed.is_some()
-                    && !self.may_be_reset((ack.of.opened, Nanos::MAX))
-            });
-            if let Some(ack) = dead.filter(|_| !letters.contains_key(&key(*offset))) {
-                return Err(format!("offset {offset} has no dead letter after {ack:?}"));
-            }
+        if let Some((offset, ack)) = self.group.missing_letter(self.window, self.partition) {
+            return Err(format!("offset {offset} has no dead letter after {ack:?}"));
         }
         // Letters name a topic, not its ID.
         let Some(topic) = self.ledger.named(&self.window.topic).next() else { return Ok(()) };

@@ -213,6 +213,22 @@ impl ShareGroup {
     pub fn may_be_reset(&self, topic: &str, within: (Nanos, Nanos)) -> bool {
         self.resets_of(topic).any(|reset| reset.overlaps(within))
     }
+
+    /// The first offset of a drained window that was given up, but has no dead letter.
+    pub fn missing_letter(&self, window: &Window, partition: i32) -> Option<(i64, Ack)> {
+        let letters = self.letters.as_ref().filter(|_| window.remains.is_some())?;
+        let is_dead = |ack: &&Ack| {
+            let is_last = ack.of.count == self.settings.attempts;
+            (ack.verdict == Verdict::Reject || ack.verdict == Verdict::Release && is_last)
+                && ack.confirmed.is_some()
+                && !self.may_be_reset(&window.topic, (ack.of.opened, Nanos::MAX))
+        };
+        window.records.iter().find_map(|(offset, history)| {
+            let ack = history.acks.iter().find(is_dead)?;
+            let key = (window.topic.clone(), partition, *offset);
+            (!letters.contains_key(&key)).then_some((*offset, *ack))
+        })
+    }
 }
 
 impl Ledger {

@@ -124,8 +124,20 @@ impl World {
             for (key, log) in logs {
                 self.drain(&name, key, &log)?;
             }
-            if let Some(queue) = self.ledger.share_group(&name).settings.queue.clone() {
-                self.read_letters(&name, queue)?;
+            let Some(queue) = self.ledger.share_group(&name).settings.queue.clone() else {
+                continue;
+            };
+            // A log that retention has emptied is drained before its letters have arrived.
+            let end = self.now + PATIENCE;
+            loop {
+                self.read_letters(&name, queue.clone())?;
+                let group = &self.ledger.shares.groups[&name];
+                let mut windows = group.windows.iter();
+                let is_waiting = windows.any(|(key, w)| group.missing_letter(w, key.1).is_some());
+                if !is_waiting || self.now > end {
+                    break;
+                }
+                self.pause(500 * MS)?;
             }
         }
         Ok(())
