@@ -322,6 +322,8 @@ impl World {
                 .ledger
                 .tolerates("a lost chunk in the final audit", is_unread && after_lost > at)
             {
+                // The ledger may have numbered this topic only after the loss.
+                self.ledger.damage(topic, part.partition, 0, at as u64..after_lost as u64);
                 whole.refused.extend(at..after_lost);
                 (at, whole.end) = (after_lost, whole.end.max(after_lost));
                 continue;
