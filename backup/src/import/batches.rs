@@ -112,6 +112,8 @@ impl<'a> Reader<'a, '_> {
         let mut broken: Option<(String, u64)> = None;
         // The end of a piece that could not be read, and is read again in small ones.
         let mut suspect_to = 0;
+        // Once an excerpt has begun, a lower base offset is corrupt.
+        let mut precedes_excerpt = from.is_excerpt;
         'pieces: while at < from.bytes {
             ensure!(!self.course.is_over.load(Relaxed), "cancelled");
             if let Some((what, last)) = broken.take() {
@@ -145,9 +147,10 @@ impl<'a> Reader<'a, '_> {
                 };
                 let (base, position) = (batch.base_offset() as u64, place);
                 place += batch.size() as u64;
-                let is_unwanted = from.is_excerpt && batch.next_offset() as u64 <= from.base;
+                let is_unwanted = precedes_excerpt && batch.next_offset() as u64 <= from.base;
                 // A corrupt length would skip wanted batches too.
                 if is_unwanted && batch.check_crc().is_ok() {
+                    precedes_excerpt = (batch.next_offset() as u64) < from.base;
                     continue;
                 }
                 let following = Following { file: file.as_deref(), from, position: place };
@@ -160,6 +163,7 @@ impl<'a> Reader<'a, '_> {
                     }
                     continue;
                 }
+                precedes_excerpt = false;
                 // Whatever precedes this batch was deleted, so its damage loses nothing.
                 if base <= self.log.first() {
                     self.damage.truncate(self.passed);

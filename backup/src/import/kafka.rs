@@ -370,6 +370,11 @@ impl KafkaLog {
         self.segments.first().map_or(0, |first| first.base).max(self.start)
     }
 
+    /// The offset up to which a restore omits the segments' batches, because the chunks have them.
+    pub(crate) fn tiered_until(&self) -> u64 {
+        if self.tiered.chunks.is_empty() { 0 } else { self.first().min(self.tiered.end.0) }
+    }
+
     /// Takes its [`KafkaLog::tiered_aborts`] from an uncut manifest. Only their outcome is known,
     /// and for readers it makes no difference if they are listed from just before the log.
     pub fn set_tiered_aborts(&mut self, manifest: &Manifest) {

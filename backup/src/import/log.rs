@@ -36,7 +36,8 @@ const LENGTH: Range<usize> = 8..12;
 pub struct Cut {
     /// Batches that go beyond this offset are omitted.
     pub end: Option<u64>,
-    /// The transactions that are committed, by producer ID and first offset. Others are aborted.
+    /// The transactions that are committed, by producer ID and first offset in the restored
+    /// segments. Others are aborted.
     pub commits: BTreeSet<(i64, u64)>,
 }
 
@@ -169,8 +170,8 @@ fn copy_from(
     }
     let (mut gap, mut is_compacted) = (None, job.is_compacted);
     let mut damage = read(host, from, course, &mut |batch, origin| {
-        // The chunks have these. Here their transactions would seem to be the log's first ones.
-        if copy.markers.is_some() && batch.next_offset() as u64 <= start.min(from.tiered.end.0) {
+        // Their transactions would seem to be the log's first ones.
+        if batch.next_offset() as u64 <= from.tiered_until() {
             return Ok(ControlFlow::Continue(()));
         }
         // Kafka's epoch history may be out of date, unlike a node's.

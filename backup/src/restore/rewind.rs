@@ -44,7 +44,7 @@ impl Point {
 #[derive(Clone, Copy, Debug)]
 struct Transaction {
     epoch: i16,
-    /// Its first offset, and the one after its last batch.
+    /// Its first offset that is copied, if it has one, and the offset after its last batch.
     first: u64,
     next: u64,
     /// It began after this time, ms.
@@ -66,6 +66,8 @@ struct Transaction {
 struct Scan {
     time_ms: i64,
     offset: u64,
+    /// The copy omits the batches below this offset.
+    tiered_until: u64,
     /// The offset after the last batch.
     end: u64,
     /// The first batch with a later timestamp.
@@ -170,8 +172,8 @@ pub fn plan(
 impl Scan {
     /// Reads a log. The copy reports its damage.
     fn of(disk: &dyn Disk, log: &KafkaLog, point: (i64, u64), course: &Course) -> Result<Scan> {
-        let (time_ms, offset) = point;
-        let mut scan = Scan { time_ms, offset, end: log.start, ..Scan::default() };
+        let ((time_ms, offset), tiered_until) = (point, log.tiered_until());
+        let mut scan = Scan { time_ms, offset, tiered_until, end: log.start, ..Scan::default() };
         let damage = batches::read(disk, log, course, &mut |batch, origin| {
             if origin.follows_damage {
                 scan.damaged();
@@ -236,7 +238,11 @@ impl Scan {
                 is_decided: false,
                 is_doubtful: false,
             };
-            self.open.entry(producer).or_insert(begun).next = next;
+            let open = self.open.entry(producer).or_insert(begun);
+            if open.next <= self.tiered_until {
+                open.first = base;
+            }
+            open.next = next;
         }
     }
 
@@ -487,7 +493,10 @@ mod tests {
     use Entry::{Commit, Data, Plain};
 
     fn scan(entries: &[Entry], time_ms: i64, offset: u64) -> Scan {
-        let mut scan = Scan { time_ms, offset, ..Scan::default() };
+        scan_with(Scan { time_ms, offset, ..Scan::default() }, entries)
+    }
+
+    fn scan_with(mut scan: Scan, entries: &[Entry]) -> Scan {
         for (base, entry) in (0..).zip(entries) {
             let record = |mut batch: BatchBuilder, time_ms| {
                 batch.push(time_ms, None, Some(b"x"), &[]);
@@ -578,5 +587,17 @@ mod tests {
         let scan = scan(&log, i64::MAX, 1);
         assert_eq!(scan.cut(), Cut { end: Some(1), commits: [(PRODUCER, 0)].into() });
         assert_eq!(scan.split, 2);
+    }
+
+    #[test]
+    fn a_partly_tiered_transaction_is_named_by_its_first_copied_batch() {
+        let log = [Data(1), Data(2), Data(3), Plain(4), Commit(5)];
+        let tiered = |time_ms, offset| Scan { time_ms, offset, tiered_until: 1, ..Scan::default() };
+        let cut = scan_with(tiered(i64::MAX, 3), &log).cut();
+        assert_eq!(cut, Cut { end: Some(3), commits: [(PRODUCER, 1)].into() });
+        // The coordinator's decision precedes the instant, and the marker follows it.
+        let mut scan = scan_with(tiered(4, u64::MAX), &log);
+        scan.late.values_mut().for_each(|late| late.is_decided = true);
+        assert_eq!(scan.cut(), Cut { end: Some(4), commits: [(PRODUCER, 1)].into() });
     }
 }

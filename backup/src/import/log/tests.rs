@@ -238,6 +238,16 @@ fn a_base_offset_is_verified_where_reading_starts_within_a_file() {
 }
 
 #[test]
+fn a_base_offset_that_falls_before_an_excerpt_is_damage() {
+    for index in 1..5 {
+        let mut log = damaged_on_node(|batches| batches[index][7] ^= 64);
+        (log.segments[0].base, log.segments[0].is_excerpt) = (101, true);
+        let others = Vec::from_iter((101..105).filter(|offset| *offset != 100 + index as i64));
+        assert_eq!(read_log(&log), (others, 1), "batch {index}");
+    }
+}
+
+#[test]
 fn a_corrupt_base_offset_of_kafkas_does_not_hide_later_batches() {
     // Compaction has left gaps in the second log. The flips take an offset beyond all others.
     for all in [[100, 101, 102, 103, 104], [100, 104, 105, 109, 120]] {
