@@ -62,6 +62,10 @@ pub struct Log {
     gaps: Vec<Range<u64>>,
     /// The offsets that a copy may lack, because the store has lost their objects.
     pub holes: Vec<Range<u64>>,
+    /// The base offsets of the batches on the leader's disk.
+    pub local_batches: Vec<u64>,
+    /// The offsets that responses to `read_committed` have called aborted or not.
+    verdicts: BTreeMap<u64, bool>,
 }
 
 #[derive(Debug)]
@@ -343,6 +347,33 @@ impl Log {
         Ok(())
     }
 
+    /// Whether `read_committed` gets a record; `None` if its open transaction holds readers back.
+    fn is_visible(&self, offset: u64) -> Option<bool> {
+        let by_marker = self.records.get(&offset)?.outcome.map(|(is_visible, _)| is_visible);
+        by_marker.or(self.verdicts.get(&offset).map(|is_aborted| !is_aborted))
+    }
+
+    /// Whether it has just the records of `whole` below an offset, with the same outcomes.
+    pub fn is_prefix_of(&self, whole: &Log, end: u64) -> Result<(), String> {
+        let is_extra = |offset: &&u64| **offset >= end || !whole.records.contains_key(*offset);
+        if let Some(offset) = self.records.keys().find(is_extra) {
+            return Err(format!("it has a record at offset {offset}"));
+        }
+        for (offset, record) in whole.records.range(..end) {
+            if self.records.get(offset).is_none_or(|found| found.content != record.content) {
+                return Err(format!("offset {offset} is missing, or has another record"));
+            }
+            match (whole.is_visible(*offset), self.is_visible(*offset)) {
+                (_, None) => return Err(format!("the transaction at offset {offset} is open")),
+                (Some(was), Some(is)) if was != is => {
+                    return Err(format!("the transaction at offset {offset} has another outcome"));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
     /// Whether it has only the records of `original` below an offset, and commits no aborted one.
     fn is_true_to(&self, original: &Log, end: u64) -> Result<(), String> {
         for (offset, record) in self.records.range(..end) {
@@ -407,8 +438,6 @@ struct Reader {
     next: u64,
     /// The offsets of each producer's open transaction.
     open: BTreeMap<i64, Vec<u64>>,
-    /// The offsets that responses to `read_committed` have called aborted or not.
-    verdicts: BTreeMap<u64, bool>,
     /// The offset after each producer's last marker.
     ended: BTreeMap<i64, u64>,
     /// The offsets of the objects that the store has ever lost.
@@ -434,6 +463,8 @@ impl Reader {
             }
             self.skip_to(partition.log_start().0);
             if self.next >= partition.end().0 {
+                let local = partition.start().max(leader.shard.node().storage().start(log));
+                self.log.local_batches.retain(|base| *base >= local.0);
                 return self.agrees().map_err(|what| failure(format!("{topic}-{index}: {what}")));
             }
             let request = wire::fetch(topic, index, self.next as i64, 1 << 20, 1);
@@ -508,7 +539,7 @@ impl Reader {
     fn end_open_transactions(&mut self) {
         for offset in std::mem::take(&mut self.open).into_values().flatten() {
             let record = self.log.records.get_mut(&offset).expect("it was read");
-            record.outcome = Some((self.verdicts.get(&offset) == Some(&false), LOST_MARKER));
+            record.outcome = Some((self.log.verdicts.get(&offset) == Some(&false), LOST_MARKER));
         }
     }
 
@@ -520,6 +551,7 @@ impl Reader {
             batch.check_crc().map_err(|error| failure(error.to_string()))?;
             let (producer, base) = (batch.producer_id(), batch.base_offset());
             self.skip_to(base as u64);
+            self.log.local_batches.push(base as u64);
             let is_its = |id: i64, first: i64| id == producer && first < batch.next_offset();
             if let Some((marker, _)) = marker_of(&batch) {
                 self.ended.insert(producer, base as u64 + 1);
@@ -554,14 +586,14 @@ impl Reader {
             self.log.records.insert(offset, Record { content, outcome, transaction });
             if is_transactional {
                 self.open.entry(batch.producer_id()).or_default().push(offset);
-                self.verdicts.extend(is_aborted.map(|is_aborted| (offset, is_aborted)));
+                self.log.verdicts.extend(is_aborted.map(|is_aborted| (offset, is_aborted)));
             }
         }
     }
 
     /// Whether the broker's list of aborted transactions says what the markers do.
     fn agrees(&self) -> Result<(), String> {
-        for (offset, is_aborted) in &self.verdicts {
+        for (offset, is_aborted) in &self.log.verdicts {
             if self.log.records[offset]
                 .outcome
                 .is_some_and(|(is_visible, _)| is_visible == *is_aborted)

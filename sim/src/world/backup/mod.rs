@@ -12,6 +12,7 @@ mod disk;
 mod holds;
 mod host;
 mod remedy;
+mod rewind;
 mod sources;
 mod stall;
 mod takeover;
@@ -96,8 +97,8 @@ impl World {
         let folding = if chance.odds(1, 4) { vec!["backup", "new"] } else { Vec::new() };
         let files = Files::new(folding, self.wall_ms());
         let machine = Machine::new(&mut fork, files, chance);
-        let (kept, old, announced) = Default::default();
-        let trial = Trial { machine, tool, access: Access::ReadOnly, kept, old, announced };
+        let (access, (kept, intact, old, announced)) = (Access::ReadOnly, Default::default());
+        let trial = Trial { machine, tool, access, kept, intact, old, announced };
         if let Err(failure) = trial.run().and_then(|()| fork.audit_peaks()) {
             *self = fork;
             return Err(failure);
@@ -127,6 +128,8 @@ struct Trial<'a> {
     access: Access,
     /// Directories that no tool may change, with their files.
     kept: Vec<(PathBuf, Contents)>,
+    /// The directories that were restored, if damage has cost them no record.
+    intact: Option<Vec<PathBuf>>,
     /// The cluster as it was when it was lost, if it comes back.
     old: Option<World>,
     announced: RefCell<Announced>,
@@ -223,7 +226,8 @@ impl Trial<'_> {
                 &excuses,
                 world.looks.entry(RESTORED).or_default(),
             )
-        })
+        })?;
+        self.check_rewind(&restored)
     }
 
     /// Clients finish, and all replicas catch up.
@@ -476,6 +480,7 @@ impl Trial<'_> {
                 return Err(failure(format!("{:?} failed: {error:#}", self.tool)));
             }
         }
+        self.intact = harmful.is_none().then_some(dirs);
         // Of a missing file of Kafka's only a gap is left, which is listed but is no error.
         let is_lossy =
             |is_removed: bool| target.skip_damaged || is_removed && self.tool == Tool::Import;
@@ -489,16 +494,17 @@ impl Trial<'_> {
 
     /// Starts a broker on the target, and reads everything.
     fn serve(&self) -> Result<Logs, Failure> {
-        self.serve_and(|restored| self.check_store(restored))
+        self.serve_and(TARGET, |restored| self.check_store(restored))
     }
 
-    /// The same with another check of that broker.
+    /// The same on any directory, with another check of that broker.
     fn serve_and(
         &self,
+        dir: &str,
         check: impl FnOnce(&mut World) -> Result<(), Failure>,
     ) -> Result<Logs, Failure> {
         let (mut dirs, mut files) = (BTreeSet::new(), Vec::new());
-        for (path, bytes) in self.machine.files.contents(Path::new(TARGET)) {
+        for (path, bytes) in self.machine.files.contents(Path::new(dir)) {
             let path = path.to_str().expect("UTF-8").to_owned();
             if let Some((dir, _)) =
                 path.split_once('/').filter(|(dir, _)| !dir.starts_with("backup-"))

@@ -5,7 +5,7 @@
 use super::audit::{self, Excuses, Promise};
 use super::disk::Files;
 use super::host::Machine;
-use super::{Trial, failure, target, tell};
+use super::{TARGET, Trial, failure, target, tell};
 use crate::chance::{Chance, Entity, Purpose};
 use crate::check::RESTORED;
 use crate::failure::Failure;
@@ -43,7 +43,7 @@ impl World {
         damage.files.into_iter().for_each(|(path, bytes)| machine.files.put(&path, bytes));
         let (kept, old, announced) = Default::default();
         let (tool, access) = (Tool::Restore, Access::ReadOnly);
-        let trial = Trial { machine, tool, access, kept, old, announced };
+        let trial = Trial { machine, tool, access, kept, intact: None, old, announced };
         let plan = |target: &Target, access| {
             Plan::from_dirs(&trial.machine, &dirs, &Point::default(), target, access)
         };
@@ -51,7 +51,7 @@ impl World {
         if let Some((error, _)) = trial.attempt(false, &|| trial.execute(&plan, &target))? {
             return Err(failure(format!("the remedy `restore` fails: {error:#}")));
         }
-        let restored = trial.serve_and(World::check_no_corruption)?;
+        let restored = trial.serve_and(TARGET, World::check_no_corruption)?;
         let excuses = Excuses { has_uncommitted: true, ..Excuses::default() };
         trial.world(|world| {
             let looks = world.looks.entry(RESTORED).or_default();
