@@ -39,6 +39,8 @@ pub struct Cut {
     /// The transactions that are committed, by producer ID and first offset in the restored
     /// segments. Others are aborted.
     pub commits: BTreeSet<(i64, u64)>,
+    /// The producers and epochs of omitted commit markers that may end a transaction of the chunks.
+    pub tiered_commits: BTreeMap<i64, i16>,
 }
 
 /// A partition on its way.
@@ -448,6 +450,12 @@ impl<'a> Move<'a> {
 
     /// Aborts the doubtful transactions. With a cut, also ends all others.
     fn end_transactions(&mut self, cut: Option<&Cut>) -> Result<()> {
+        // Without their markers, a backup or mirror would take these transactions for open.
+        for (id, epoch) in cut.iter().flat_map(|cut| &cut.tiered_commits) {
+            if !self.saved.transactions.is_open(*id) {
+                self.append(Marker::Commit.batch(self.now_ms, *id, *epoch, 0))?;
+            }
+        }
         for id in self.saved.transactions.open().collect::<Vec<_>>() {
             let first = self.saved.transactions.first_of(id).expect("it is open").0;
             let marker = if self.doubtful.contains_key(&id) {

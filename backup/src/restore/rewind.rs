@@ -5,6 +5,8 @@
 //! its markers are not written at the same time, and a lagging replica may lack one. The
 //! coordinator's log then tells whether it had been decided.
 
+mod tiered;
+
 use crate::Remedy;
 use crate::disk::Disk;
 use crate::host::{Course, Host, Total};
@@ -21,6 +23,7 @@ use sordini_log::segment::OPENED_BYTES_MAX;
 use sordini_wire::batch::{Batch, BatchView, Marker};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
+use tiered::Spanning;
 
 /// The clocks of a cluster are assumed to agree within this, ms.
 const SKEW_MS: i64 = 1000;
@@ -68,6 +71,7 @@ struct Scan {
     offset: u64,
     /// The copy omits the batches below this offset.
     tiered_until: u64,
+    spanning: Spanning,
     /// The offset after the last batch.
     end: u64,
     /// The first batch with a later timestamp.
@@ -187,6 +191,9 @@ impl Scan {
         if !damage.places.is_empty() {
             scan.since_damage.get_or_insert_default();
         }
+        if scan.since_damage.is_none() {
+            scan.spanning.finish(log);
+        }
         scan.finish();
         Ok(scan)
     }
@@ -238,6 +245,9 @@ impl Scan {
                 is_decided: false,
                 is_doubtful: false,
             };
+            if self.may_span() && batch.header().base_sequence() == 0 {
+                self.spanning.begins(producer);
+            }
             let open = self.open.entry(producer).or_insert(begun);
             if open.next <= self.tiered_until {
                 open.first = base;
@@ -246,8 +256,16 @@ impl Scan {
         }
     }
 
+    /// Whether the last batch follows chunks, with no damage between that could hide a marker.
+    fn may_span(&self) -> bool {
+        (1..self.end).contains(&self.tiered_until) && self.since_damage.is_none()
+    }
+
     fn marker(&mut self, batch: &BatchView<'_>, marker: Marker) {
         let (producer, time_ms) = (batch.producer_id(), batch.max_timestamp());
+        if self.may_span() {
+            self.spanning.ends(batch, marker);
+        }
         self.is_past |= time_ms > self.time_ms.saturating_add(SKEW_MS);
         self.is_close |= time_ms.abs_diff(self.time_ms) <= SKEW_MS as u64;
         self.since_damage.iter_mut().for_each(|seen| _ = seen.insert(producer));
@@ -283,7 +301,15 @@ impl Scan {
         let by_time = self.first_late.map(|late| late.max(needed)).filter(|end| *end < self.end);
         let mut commits = self.commits.clone();
         commits.extend(decided.map(|(producer, late)| (*producer, late.first)));
-        Cut { end: by_time.into_iter().chain(self.beyond).min(), commits }
+        let end = by_time.into_iter().chain(self.beyond).min();
+        Cut { end, commits, tiered_commits: self.spanning.omitted(end.unwrap_or(self.end)) }
+    }
+
+    /// The producers whose transaction counts as aborted, although tiered records may be committed.
+    fn torn_by_time(&self, log: &KafkaLog) -> Vec<String> {
+        let is_decided = |id: &i64| self.late.get(id).is_some_and(|late| late.is_decided);
+        let late = self.spanning.after(self.time_ms, &log.tiered_commits);
+        late.filter(|id| !is_decided(id)).map(|id| id.to_string()).collect()
     }
 }
 
@@ -430,7 +456,18 @@ fn losses(
     let (mut notes, mut compacted) = (Vec::new(), BTreeSet::new());
     let mut omitted: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for (place @ (topic, index), scan) in scans {
-        let (log, Some(end)) = (&source.logs[place], cuts[place].end) else { continue };
+        let log = &source.logs[place];
+        let torn = scan.torn_by_time(log);
+        if !torn.is_empty() {
+            notes.push(format!(
+                "MAY BE TORN: {topic}-{index} has commits after that time (producer {}). Records \
+                 of those transactions below offset {} are tiered and stay committed, while their \
+                 others are aborted. A backup made with --broker is rewound exactly",
+                names(torn),
+                scan.tiered_until
+            ));
+        }
+        let Some(end) = cuts[place].end else { continue };
         if topic != OFFSETS_TOPIC {
             let range = format!("{} to {} of {topic}-{index}", end.max(log.first()), scan.end - 1);
             omitted.entry(topic).or_default().push(range);
@@ -443,7 +480,7 @@ fn losses(
         };
         if may_be_compacted && scan.first_gap.is_some_and(|gap| gap < end) {
             compacted.insert(topic.as_str());
-        } else if log.first() > 0 && end <= log.first() {
+        } else if log.first() > 0 && end <= log.first() && log.tiered.chunks.is_empty() {
             notes.push(format!(
                 "{topic}-{index} is empty: its records before offset {} had already been deleted",
                 log.first()
@@ -540,7 +577,10 @@ mod tests {
     #[test]
     fn a_marker_proves_that_earlier_batches_were_in_time() {
         let log = [Data(900), Plain(800), Commit(20), Data(60), Commit(70)];
-        assert_eq!(scan(&log, 50, u64::MAX).cut(), Cut { end: Some(3), commits: [].into() });
+        assert_eq!(
+            scan(&log, 50, u64::MAX).cut(),
+            Cut { end: Some(3), commits: [].into(), ..Cut::default() }
+        );
         assert_eq!(scan(&log, 15, u64::MAX).cut().end, Some(0));
     }
 
@@ -578,26 +618,62 @@ mod tests {
         let commit = Marker::Commit.batch(2, PRODUCER, 0, 0).base_offset(3).build_batch();
         scan.take(&commit.view(), false);
         scan.finish();
-        assert_eq!(scan.cut(), Cut { end: Some(2), commits: [].into() });
+        assert_eq!(scan.cut(), Cut { end: Some(2), commits: [].into(), ..Cut::default() });
     }
 
     #[test]
     fn an_offset_keeps_the_outcome_of_the_transaction_that_it_cuts() {
         let log = [Data(1), Data(2), Commit(3), Data(4), Commit(5)];
         let scan = scan(&log, i64::MAX, 1);
-        assert_eq!(scan.cut(), Cut { end: Some(1), commits: [(PRODUCER, 0)].into() });
+        assert_eq!(
+            scan.cut(),
+            Cut { end: Some(1), commits: [(PRODUCER, 0)].into(), ..Cut::default() }
+        );
         assert_eq!(scan.split, 2);
+    }
+
+    fn tiered(entries: &[Entry], time_ms: i64, offset: u64) -> Scan {
+        scan_with(Scan { time_ms, offset, tiered_until: 1, ..Scan::default() }, entries)
     }
 
     #[test]
     fn a_partly_tiered_transaction_is_named_by_its_first_copied_batch() {
         let log = [Data(1), Data(2), Data(3), Plain(4), Commit(5)];
-        let tiered = |time_ms, offset| Scan { time_ms, offset, tiered_until: 1, ..Scan::default() };
-        let cut = scan_with(tiered(i64::MAX, 3), &log).cut();
-        assert_eq!(cut, Cut { end: Some(3), commits: [(PRODUCER, 1)].into() });
+        let cut = tiered(&log, i64::MAX, 3).cut();
+        assert_eq!((cut.end, cut.commits), (Some(3), [(PRODUCER, 1)].into()));
         // The coordinator's decision precedes the instant, and the marker follows it.
-        let mut scan = scan_with(tiered(4, u64::MAX), &log);
+        let mut scan = tiered(&log, 4, u64::MAX);
         scan.late.values_mut().for_each(|late| late.is_decided = true);
-        assert_eq!(scan.cut(), Cut { end: Some(4), commits: [(PRODUCER, 1)].into() });
+        assert_eq!((scan.cut().end, scan.cut().commits), (Some(4), [(PRODUCER, 1)].into()));
+    }
+
+    #[test]
+    fn a_cut_keeps_the_marker_of_a_tiered_transaction() {
+        let kept = |log: &[Entry], offset| tiered(log, i64::MAX, offset).cut().tiered_commits;
+        let log = [Plain(1), Plain(2), Commit(3), Plain(4), Commit(5)];
+        assert_eq!(kept(&log, 2), [(PRODUCER, 0)].into());
+        assert_eq!(kept(&log, 3), [].into(), "the marker is copied");
+        assert_eq!(kept(&[Plain(1), Data(2), Commit(3)], 1), [].into(), "a first sequence");
+    }
+
+    #[test]
+    fn a_replica_without_the_marker_of_a_tiered_transaction_follows_the_manifest() {
+        let mut log = KafkaLog { start: 1, end: 2, ..KafkaLog::default() };
+        (log.tiered_commits.at, log.tiered_commits.epochs) = (1, [(PRODUCER, 3)].into());
+        let mut scan = tiered(&[Plain(1), Plain(2)], i64::MAX, u64::MAX);
+        scan.spanning.finish(&log);
+        assert_eq!(scan.cut().tiered_commits, [(PRODUCER, 3)].into());
+    }
+
+    #[test]
+    fn a_time_that_may_tear_a_tiered_transaction_is_reported() {
+        let (entries, mut log) = ([Plain(1), Plain(2), Commit(4)], KafkaLog::default());
+        let torn = |log: &KafkaLog, time_ms| tiered(&entries, time_ms, u64::MAX).torn_by_time(log);
+        log.tiered_commits.at = 3;
+        assert_eq!([torn(&log, 3).len(), torn(&log, 4).len()], [1, 0]);
+        log.tiered_commits.at = 1;
+        assert_eq!(torn(&log, 3).len(), 0, "it was not open at the manifest's end");
+        log.tiered_commits.epochs.insert(PRODUCER, 0);
+        assert_eq!(torn(&log, 3).len(), 1);
     }
 }
