@@ -64,8 +64,6 @@ pub struct Log {
     pub holes: Vec<Range<u64>>,
     /// The base offsets of the batches on the leader's disk.
     pub local_batches: Vec<u64>,
-    /// The offsets that responses to `read_committed` have called aborted or not.
-    verdicts: BTreeMap<u64, bool>,
 }
 
 #[derive(Debug)]
@@ -347,12 +345,6 @@ impl Log {
         Ok(())
     }
 
-    /// Whether `read_committed` gets a record; `None` if its open transaction holds readers back.
-    fn is_visible(&self, offset: u64) -> Option<bool> {
-        let by_marker = self.records.get(&offset)?.outcome.map(|(is_visible, _)| is_visible);
-        by_marker.or(self.verdicts.get(&offset).map(|is_aborted| !is_aborted))
-    }
-
     /// Whether it has just the records of `whole` below an offset, with the same outcomes.
     pub fn is_prefix_of(&self, whole: &Log, end: u64) -> Result<(), String> {
         let is_extra = |offset: &&u64| **offset >= end || !whole.records.contains_key(*offset);
@@ -360,15 +352,14 @@ impl Log {
             return Err(format!("it has a record at offset {offset}"));
         }
         for (offset, record) in whole.records.range(..end) {
-            if self.records.get(offset).is_none_or(|found| found.content != record.content) {
+            let found = self.records.get(offset).filter(|found| found.content == record.content);
+            let Some(found) = found else {
                 return Err(format!("offset {offset} is missing, or has another record"));
-            }
-            match (whole.is_visible(*offset), self.is_visible(*offset)) {
-                (_, None) => return Err(format!("the transaction at offset {offset} is open")),
-                (Some(was), Some(is)) if was != is => {
-                    return Err(format!("the transaction at offset {offset} has another outcome"));
-                }
-                _ => {}
+            };
+            let [was, is] = [record, found].map(|one| one.outcome.map(|(commits, _)| commits));
+            if was.is_some() && was != is {
+                let what = if is.is_some() { "another outcome" } else { "no marker" };
+                return Err(format!("the transaction at offset {offset} has {what}"));
             }
         }
         Ok(())
@@ -438,6 +429,8 @@ struct Reader {
     next: u64,
     /// The offsets of each producer's open transaction.
     open: BTreeMap<i64, Vec<u64>>,
+    /// The offsets that responses to `read_committed` have called aborted or not.
+    verdicts: BTreeMap<u64, bool>,
     /// The offset after each producer's last marker.
     ended: BTreeMap<i64, u64>,
     /// The offsets of the objects that the store has ever lost.
@@ -539,7 +532,7 @@ impl Reader {
     fn end_open_transactions(&mut self) {
         for offset in std::mem::take(&mut self.open).into_values().flatten() {
             let record = self.log.records.get_mut(&offset).expect("it was read");
-            record.outcome = Some((self.log.verdicts.get(&offset) == Some(&false), LOST_MARKER));
+            record.outcome = Some((self.verdicts.get(&offset) == Some(&false), LOST_MARKER));
         }
     }
 
@@ -586,14 +579,14 @@ impl Reader {
             self.log.records.insert(offset, Record { content, outcome, transaction });
             if is_transactional {
                 self.open.entry(batch.producer_id()).or_default().push(offset);
-                self.log.verdicts.extend(is_aborted.map(|is_aborted| (offset, is_aborted)));
+                self.verdicts.extend(is_aborted.map(|is_aborted| (offset, is_aborted)));
             }
         }
     }
 
     /// Whether the broker's list of aborted transactions says what the markers do.
     fn agrees(&self) -> Result<(), String> {
-        for (offset, is_aborted) in &self.log.verdicts {
+        for (offset, is_aborted) in &self.verdicts {
             if self.log.records[offset]
                 .outcome
                 .is_some_and(|(is_visible, _)| is_visible == *is_aborted)

@@ -20,7 +20,7 @@ impl Trial<'_> {
         let mut point = Point::default();
         for ((_, index), log) in logs().filter(|(_, log)| !log.local_batches.is_empty()) {
             // The first batches may continue a transaction from before the local log.
-            let most = if self.machine.odds(1, 2) { 8 } else { usize::MAX };
+            let most = [1, 8, usize::MAX][self.machine.below(3) as usize];
             let batch = self.machine.below(log.local_batches.len().min(most) as u64);
             let place = (log.name.clone(), *index as u32);
             point.offsets.insert(place, log.local_batches[batch as usize]);
