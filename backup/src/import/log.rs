@@ -39,8 +39,8 @@ pub struct Cut {
     /// The transactions that are committed, by producer ID and first offset in the restored
     /// segments. Others are aborted.
     pub commits: BTreeSet<(i64, u64)>,
-    /// The producers and epochs of omitted commit markers that may end a transaction of the chunks.
-    pub tiered_commits: BTreeMap<i64, i16>,
+    /// The omitted markers that may end a transaction of the chunks, with their epochs, by producer.
+    pub tiered_markers: BTreeMap<i64, (Marker, i16)>,
 }
 
 /// A partition on its way.
@@ -451,9 +451,9 @@ impl<'a> Move<'a> {
     /// Aborts the doubtful transactions. With a cut, also ends all others.
     fn end_transactions(&mut self, cut: Option<&Cut>) -> Result<()> {
         // Without their markers, a backup or mirror would take these transactions for open.
-        for (id, epoch) in cut.iter().flat_map(|cut| &cut.tiered_commits) {
+        for (id, (marker, epoch)) in cut.iter().flat_map(|cut| &cut.tiered_markers) {
             if !self.saved.transactions.is_open(*id) {
-                self.append(Marker::Commit.batch(self.now_ms, *id, *epoch, 0))?;
+                self.append(marker.batch(self.now_ms, *id, *epoch, 0))?;
             }
         }
         for id in self.saved.transactions.open().collect::<Vec<_>>() {

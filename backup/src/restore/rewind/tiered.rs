@@ -1,17 +1,18 @@
-//! The committed transactions that may span the start of a tiered log's local part. Their records
-//! in the chunks are not read, so only a producer's first local marker shows them. A marker that
-//! ends no transaction changes nothing.
+//! The transactions that may span the start of a tiered log's local part. Their records in the
+//! chunks are not read, so only a producer's first local marker shows them. A marker that ends no
+//! transaction changes nothing.
 
 use crate::import::kafka::{KafkaLog, TieredCommits};
 use sordini_wire::batch::{BatchView, Marker};
 use std::collections::BTreeMap;
 
-/// Each producer's first local marker; `None` if it commits no tiered record.
+/// Each producer's first local marker; `None` if it ends no tiered record's transaction.
 #[derive(Debug, Default)]
-pub(super) struct Spanning(BTreeMap<i64, Option<Commit>>);
+pub(super) struct Spanning(BTreeMap<i64, Option<End>>);
 
 #[derive(Clone, Copy, Debug)]
-struct Commit {
+struct End {
+    marker: Marker,
     epoch: i16,
     offset: u64,
     time_ms: i64,
@@ -26,37 +27,44 @@ impl Spanning {
     /// Takes a local marker.
     pub fn ends(&mut self, batch: &BatchView<'_>, marker: Marker) {
         let (epoch, offset) = (batch.producer_epoch(), batch.base_offset() as u64);
-        let commit = Commit { epoch, offset, time_ms: batch.max_timestamp() };
-        self.0.entry(batch.producer_id()).or_insert((marker == Marker::Commit).then_some(commit));
+        let end = End { marker, epoch, offset, time_ms: batch.max_timestamp() };
+        self.0.entry(batch.producer_id()).or_insert(Some(end));
     }
 
-    /// Adds the manifest's commits whose markers a lagging replica lacks. The leader of a log that
-    /// ends with its chunks writes those itself.
+    /// Adds the manifest's markers that a lagging replica lacks. The leader of a log that ends
+    /// with its chunks writes those itself.
     pub fn finish(&mut self, log: &KafkaLog) {
         let TieredCommits { at, epochs, .. } = &log.tiered_commits;
-        for (producer, &epoch) in epochs.iter().filter(|_| (log.first()..log.end).contains(at)) {
-            let commit = Commit { epoch, offset: u64::MAX, time_ms: i64::MAX };
-            self.0.entry(*producer).or_insert(Some(commit));
+        if !(log.first()..log.end).contains(at) {
+            return;
+        }
+        let commits = epochs.iter().map(|(producer, epoch)| (*producer, *epoch, Marker::Commit));
+        let aborts = log.tiered.markers.iter().filter(|one| one.is_aborted && !one.is_open);
+        let aborts = aborts.map(|one| (one.producer_id, one.producer_epoch, Marker::Abort));
+        for (producer, epoch, marker) in commits.chain(aborts) {
+            let end = End { marker, epoch, offset: u64::MAX, time_ms: i64::MAX };
+            self.0.entry(producer).or_insert(Some(end));
         }
     }
 
-    /// The producers and epochs of the markers from an offset on.
-    pub fn omitted(&self, from: u64) -> BTreeMap<i64, i16> {
-        let omitted = self.commits().filter(|(_, commit)| commit.offset >= from);
-        omitted.map(|(producer, commit)| (producer, commit.epoch)).collect()
+    /// The markers from an offset on, with their epochs, by producer.
+    pub fn omitted(&self, from: u64) -> BTreeMap<i64, (Marker, i16)> {
+        let omitted = self.markers().filter(|(_, end)| end.offset >= from);
+        omitted.map(|(producer, end)| (producer, (end.marker, end.epoch))).collect()
     }
 
-    /// The producers of the markers after a time, unless the manifest shows that their
+    /// The producers of the commit markers after a time, unless the manifest shows that their
     /// transactions began after its end.
-    pub fn after(&self, time_ms: i64, open: &TieredCommits) -> impl Iterator<Item = i64> {
-        let is_late = move |(producer, commit): &(i64, Commit)| {
-            commit.time_ms > time_ms
-                && (commit.offset < open.at || open.epochs.contains_key(producer))
+    pub fn commits_after(&self, time_ms: i64, open: &TieredCommits) -> impl Iterator<Item = i64> {
+        let is_late = move |(producer, end): &(i64, End)| {
+            end.marker == Marker::Commit
+                && end.time_ms > time_ms
+                && (end.offset < open.at || open.epochs.contains_key(producer))
         };
-        self.commits().filter(is_late).map(|(producer, _)| producer)
+        self.markers().filter(is_late).map(|(producer, _)| producer)
     }
 
-    fn commits(&self) -> impl Iterator<Item = (i64, Commit)> {
-        self.0.iter().filter_map(|(producer, commit)| Some((*producer, (*commit)?)))
+    fn markers(&self) -> impl Iterator<Item = (i64, End)> {
+        self.0.iter().filter_map(|(producer, end)| Some((*producer, (*end)?)))
     }
 }

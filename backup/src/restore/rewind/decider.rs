@@ -1,0 +1,175 @@
+//! Matches the transactions that are open at the instant with their coordinators' decisions.
+
+use super::{SKEW_MS, Scan};
+use crate::disk::Disk;
+use crate::host::Course;
+use crate::import::batches;
+use crate::import::kafka::{KafkaLog, Place};
+use anyhow::Result;
+use bytes::Bytes;
+use sordini_core::txn::{OWN_EPOCHS, Status, saved};
+use sordini_log::segment::OPENED_BYTES_MAX;
+use sordini_wire::batch::{Batch, Marker};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+
+/// Finds out which late transactions had ended before the instant.
+pub(super) struct Decider<'a> {
+    scans: &'a mut BTreeMap<Place, Scan>,
+    time_ms: i64,
+    /// The time and epoch of each producer's last marker before the instant, in any partition.
+    markers: BTreeMap<i64, (i64, i16)>,
+    /// The producers of late transactions.
+    wanted: BTreeSet<i64>,
+    /// Whether damage hides decisions of the log at hand. Without an epoch of its own, a
+    /// transaction could then be given the decision on its producer's next one.
+    has_missed: bool,
+    /// Compaction may have removed its decisions up to this time, ms.
+    compacted_ms: i64,
+    /// The producer epochs whose first record is left, so that compaction has removed no later one.
+    complete: BTreeSet<(i64, i16)>,
+    /// The partitions and producers whose open transaction may precede the one that was committed.
+    pub(super) unsure: BTreeSet<(Place, i64)>,
+}
+
+impl<'a> Decider<'a> {
+    pub(super) fn new(scans: &'a mut BTreeMap<Place, Scan>, time_ms: i64) -> Decider<'a> {
+        let mut markers: BTreeMap<i64, (i64, i16)> = BTreeMap::new();
+        for (producer, (time_ms, epoch)) in scans.values().flat_map(|scan| &scan.markers) {
+            let known = markers.entry(*producer).or_insert((*time_ms, *epoch));
+            *known = (known.0.max(*time_ms), known.1.max(*epoch));
+        }
+        let mut wanted = BTreeSet::new();
+        for (producer, late) in scans.values_mut().flat_map(|scan| &mut scan.late) {
+            // A later epoch begins only when the transaction has been decided.
+            let is_over = markers.get(producer).is_some_and(|(_, epoch)| *epoch > late.epoch);
+            late.is_decided = is_over && late.marker.is_some();
+            wanted.insert(*producer);
+        }
+        Decider {
+            scans,
+            time_ms,
+            markers,
+            wanted,
+            has_missed: false,
+            compacted_ms: i64::MIN,
+            complete: BTreeSet::new(),
+            unsure: BTreeSet::new(),
+        }
+    }
+
+    /// Takes the decisions in a coordinator's log. Returns what could not be read.
+    pub(super) fn read(&mut self, disk: &dyn Disk, log: &KafkaLog) -> Result<Vec<String>> {
+        if self.wanted.is_empty() {
+            return Ok(Vec::new());
+        }
+        (self.has_missed, self.compacted_ms) = (false, i64::MIN);
+        let (mut end, mut precedes_gap) = (0, false);
+        let damage = batches::read(disk, log, &Course::default(), &mut |batch, origin| {
+            self.has_missed |= origin.follows_damage;
+            // The cleaner extends the batch before a gap over it, so the next one bounds its time.
+            let has_gap = batch.next_offset() - end > i64::from(batch.records_count());
+            if std::mem::replace(&mut precedes_gap, has_gap) || has_gap {
+                self.compacted_ms = self.compacted_ms.max(batch.max_timestamp());
+            }
+            end = batch.next_offset();
+            let batch = Batch::parse(Bytes::copy_from_slice(batch.bytes()))?;
+            for record in batch.records(OPENED_BYTES_MAX).into_iter().flatten().flatten() {
+                if let Some((_, Some(state))) =
+                    record.key.and_then(|k| saved::read(k, record.value))
+                {
+                    self.decide(&state);
+                }
+            }
+            Ok(ControlFlow::Continue(()))
+        })?;
+        Ok(damage.places)
+    }
+
+    /// The transactions that damage aborts in one partition, although they may have ended before
+    /// the instant in another. That damage may lie after the cut, where the copy does not see it.
+    pub(super) fn torn(&self) -> Vec<String> {
+        let has_ended = |producer: i64, after_ms: i64| {
+            let mut late = self.scans.values().filter_map(|scan| scan.late.get(&producer));
+            self.markers.get(&producer).is_some_and(|(at, _)| *at > after_ms)
+                || late.any(|late| late.is_decided)
+        };
+        let mut notes = Vec::new();
+        for ((topic, index), scan) in &*self.scans {
+            for (producer, _) in scan.doubted.iter().filter(|(id, after)| has_ended(**id, **after))
+            {
+                notes.push(format!(
+                    "{topic}-{index}: damage hides the outcome of a transaction of producer \
+                     {producer}, which may be committed in other partitions"
+                ));
+            }
+        }
+        notes
+    }
+
+    /// Takes back a tentative decision if the partition's batches may be this later transaction's.
+    fn reconsider(&mut self, state: &saved::Saved) {
+        let is_decision = matches!(state.status, Status::PrepareCommit | Status::PrepareAbort);
+        if !self.wanted.contains(&state.producer.id)
+            || !is_decision && state.status != Status::Ongoing
+        {
+            return;
+        }
+        let middle_ms = state.started_ms.midpoint(state.updated_ms);
+        for (topic, index) in &state.partitions {
+            let scan = self.scans.get_mut(&(topic.to_string(), *index as u32));
+            let late = scan.and_then(|scan| scan.late.get_mut(&state.producer.id));
+            let Some(late) = late.filter(|late| late.is_tentative) else { continue };
+            // A marker belongs to the last decision before it.
+            if late.marker_ms.is_none_or(|marker_ms| is_decision && middle_ms < marker_ms) {
+                (late.is_decided, late.is_tentative) = (false, false);
+                late.marker = late.marker_ms.and(late.marker);
+            }
+        }
+    }
+
+    pub(super) fn decide(&mut self, state: &saved::Saved) {
+        self.reconsider(state);
+        let marker = match state.status {
+            Status::Empty if self.wanted.contains(&state.producer.id) => {
+                self.complete.insert((state.producer.id, state.producer.epoch));
+                return;
+            }
+            Status::PrepareCommit => Marker::Commit,
+            Status::PrepareAbort => Marker::Abort,
+            _ => return,
+        };
+        let (producer, decided_ms) = (state.producer.id, state.updated_ms);
+        // The previous transaction's markers precede the start of this one, and its own follow the
+        // decision. The middle separates them even if clocks differ a little.
+        let middle_ms = state.started_ms.midpoint(decided_ms);
+        let is_earlier = |time_ms: i64| time_ms <= middle_ms && time_ms < decided_ms;
+        let has_marker = self.markers.get(&producer).is_some_and(|(at, _)| !is_earlier(*at));
+        if !self.wanted.contains(&producer) || decided_ms > self.time_ms && !has_marker {
+            return;
+        }
+        for (topic, index) in &state.partitions {
+            let place = (topic.to_string(), *index as u32);
+            let scan = self.scans.get_mut(&place);
+            let Some(late) = scan.and_then(|scan| scan.late.get_mut(&producer)) else { continue };
+            let may_be_older = self.compacted_ms > late.after_ms
+                && !self.complete.contains(&(producer, late.epoch))
+                && late.written_ms < state.started_ms.saturating_sub(SKEW_MS);
+            let is_same = match state.version >= OWN_EPOCHS {
+                true => late.epoch.saturating_add(1) == state.producer.epoch,
+                false if self.has_missed && late.marker.is_none() => false,
+                false => late.epoch == state.producer.epoch && is_earlier(late.after_ms),
+            };
+            if is_same && may_be_older && state.version < OWN_EPOCHS && late.marker.is_none() {
+                self.unsure.extend((marker == Marker::Commit).then_some((place, producer)));
+            } else if is_same && !late.is_decided && late.marker.is_none_or(|known| known == marker)
+            {
+                (late.is_decided, late.marker) = (true, Some(marker));
+                // A replica that lags lacks the marker of a transaction that others have followed.
+                let span = state.started_ms.saturating_sub(SKEW_MS)..decided_ms;
+                let is_its = late.marker_ms.is_none() && span.contains(&late.written_ms);
+                late.is_tentative = late.is_after_guessed && state.version < OWN_EPOCHS && !is_its;
+            }
+        }
+    }
+}

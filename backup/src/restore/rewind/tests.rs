@@ -1,0 +1,196 @@
+//! Where partitions end, and which of their open transactions are committed.
+
+use super::*;
+use sordini_core::txn::{Producer, Status, saved};
+use sordini_wire::batch::BatchBuilder;
+use sordini_wire::codec::Codec;
+
+const PRODUCER: i64 = 7;
+
+#[derive(Clone, Copy)]
+enum Entry {
+    Plain(i64),
+    Data(i64),
+    Commit(i64),
+}
+use Entry::{Commit, Data, Plain};
+
+fn scan(entries: &[Entry], time_ms: i64, offset: u64) -> Scan {
+    scan_with(Scan { time_ms, offset, ..Scan::default() }, entries)
+}
+
+fn scan_with(mut scan: Scan, entries: &[Entry]) -> Scan {
+    for (base, entry) in (0..).zip(entries) {
+        let record = |mut batch: BatchBuilder, time_ms| {
+            batch.push(time_ms, None, Some(b"x"), &[]);
+            batch
+        };
+        let plain = BatchBuilder::new(Codec::None);
+        let batch = match *entry {
+            Plain(at) => record(plain, at),
+            Data(at) => record(plain.producer(PRODUCER, 0, 0).transactional(), at),
+            Commit(at) => Marker::Commit.batch(at, PRODUCER, 0, 0),
+        };
+        scan.take(&batch.base_offset(base).build_batch().view(), scan.tiered_until > 0);
+    }
+    scan.finish();
+    scan
+}
+
+/// The cuts of `t-0` and `t-1`, given commits with these start and decision times.
+fn cuts(logs: [&[Entry]; 2], commits: &[(i64, i64)], time_ms: i64) -> Vec<(Option<u64>, usize)> {
+    let place = |index| ("t".to_owned(), index);
+    let scans = (0..).zip(logs).map(|(n, log)| (place(n), scan(log, time_ms, u64::MAX)));
+    let mut scans: BTreeMap<Place, Scan> = scans.collect();
+    let mut decider = Decider::new(&mut scans, time_ms);
+    for (started_ms, updated_ms) in commits.iter().copied() {
+        decider.decide(&saved::Saved {
+            producer: Producer { id: PRODUCER, epoch: 0 },
+            status: Status::PrepareCommit,
+            partitions: [("t".into(), 0), ("t".into(), 1)].into(),
+            started_ms,
+            updated_ms,
+            ..saved::Saved::new(PRODUCER)
+        });
+    }
+    scans.values().map(Scan::cut).map(|cut| (cut.end, cut.commits.len())).collect()
+}
+
+#[test]
+fn a_marker_proves_that_earlier_batches_were_in_time() {
+    let log = [Data(900), Plain(800), Commit(20), Data(60), Commit(70)];
+    assert_eq!(
+        scan(&log, 50, u64::MAX).cut(),
+        Cut { end: Some(3), commits: [].into(), ..Cut::default() }
+    );
+    assert_eq!(scan(&log, 15, u64::MAX).cut().end, Some(0));
+}
+
+#[test]
+fn a_transaction_is_whole_wherever_the_instant_falls() {
+    // The clock of t-0 is 3 ms behind the coordinator's, and that of t-1 4 ms ahead.
+    let behind = [Data(11), Commit(17), Data(31), Commit(37)];
+    let ahead = [Data(900), Commit(24), Data(32), Commit(44)];
+    for time_ms in 0..50 {
+        let cuts = cuts([&behind, &ahead], &[(10, 20), (30, 40)], time_ms);
+        let committed = |(end, open): (Option<u64>, usize)| end.unwrap_or(4) / 2 + open as u64;
+        let expected = u64::from(time_ms >= 17) + u64::from(time_ms >= 37);
+        assert_eq!([committed(cuts[0]), committed(cuts[1])], [expected; 2], "at {time_ms}");
+    }
+}
+
+#[test]
+fn a_replica_without_the_marker_follows_the_coordinator() {
+    let logs: [&[Entry]; 2] = [&[Data(11), Commit(21), Data(31)], &[Data(12)]];
+    assert_eq!(cuts(logs, &[(10, 20)], i64::MAX), [(None, 0), (None, 1)]);
+    assert_eq!(cuts(logs, &[], i64::MAX), [(None, 0), (None, 0)]);
+}
+
+#[test]
+fn no_cut_commits_a_transaction_that_is_open_across_damage() {
+    let data = |base| {
+        let mut batch = BatchBuilder::new(Codec::None).producer(PRODUCER, 0, 0).transactional();
+        batch.push(1, None, Some(b"x"), &[]);
+        batch.base_offset(base).build_batch()
+    };
+    let mut scan = Scan { time_ms: i64::MAX, offset: 1, ..Scan::default() };
+    scan.take(&data(0).view(), false);
+    scan.damaged();
+    scan.take(&data(2).view(), false);
+    let commit = Marker::Commit.batch(2, PRODUCER, 0, 0).base_offset(3).build_batch();
+    scan.take(&commit.view(), false);
+    scan.finish();
+    assert_eq!(scan.cut(), Cut { end: Some(2), commits: [].into(), ..Cut::default() });
+}
+
+#[test]
+fn an_offset_keeps_the_outcome_of_the_transaction_that_it_cuts() {
+    let log = [Data(1), Data(2), Commit(3), Data(4), Commit(5)];
+    let scan = scan(&log, i64::MAX, 1);
+    assert_eq!(scan.cut(), Cut { end: Some(1), commits: [(PRODUCER, 0)].into(), ..Cut::default() });
+    assert_eq!(scan.split, 2);
+}
+
+fn tiered(entries: &[Entry], time_ms: i64, offset: u64) -> Scan {
+    scan_with(Scan { time_ms, offset, tiered_until: 1, ..Scan::default() }, entries)
+}
+
+#[test]
+fn a_partly_tiered_transaction_is_named_by_its_first_copied_batch() {
+    let log = [Data(1), Data(2), Data(3), Plain(4), Commit(5)];
+    let cut = tiered(&log, i64::MAX, 3).cut();
+    assert_eq!((cut.end, cut.commits), (Some(3), [(PRODUCER, 1)].into()));
+    // The coordinator's decision precedes the instant, and the marker follows it.
+    let mut scan = tiered(&log, 4, u64::MAX);
+    scan.late.values_mut().for_each(|late| late.is_decided = true);
+    assert_eq!((scan.cut().end, scan.cut().commits), (Some(4), [(PRODUCER, 1)].into()));
+}
+
+#[test]
+fn a_cut_keeps_the_marker_of_a_tiered_transaction() {
+    let kept = |log: &[Entry], offset| tiered(log, i64::MAX, offset).cut().tiered_markers;
+    let log = [Plain(1), Plain(2), Commit(3), Plain(4), Commit(5)];
+    assert_eq!(kept(&log, 2), [(PRODUCER, (Marker::Commit, 0))].into());
+    assert_eq!(kept(&log, 3), [].into(), "the marker is copied");
+    assert_eq!(kept(&[Plain(1), Data(2), Commit(3)], 1), [].into(), "a first sequence");
+}
+
+#[test]
+fn a_replica_without_the_marker_of_a_tiered_transaction_follows_the_manifest() {
+    let mut log = KafkaLog { start: 1, end: 2, ..KafkaLog::default() };
+    (log.tiered_commits.at, log.tiered_commits.epochs) = (1, [(PRODUCER, 3)].into());
+    let mut scan = tiered(&[Plain(1), Plain(2)], i64::MAX, u64::MAX);
+    scan.spanning.finish(&log);
+    assert_eq!(scan.cut().tiered_markers, [(PRODUCER, (Marker::Commit, 3))].into());
+}
+
+#[test]
+fn a_time_that_may_tear_a_tiered_transaction_is_reported() {
+    let (entries, mut log) = ([Plain(1), Plain(2), Commit(4)], KafkaLog::default());
+    let torn = |log: &KafkaLog, time_ms| tiered(&entries, time_ms, u64::MAX).torn_by_time(log);
+    log.tiered_commits.at = 3;
+    assert_eq!([torn(&log, 3).len(), torn(&log, 4).len()], [1, 0]);
+    log.tiered_commits.at = 1;
+    assert_eq!(torn(&log, 3).len(), 0, "it was not open at the manifest's end");
+    log.tiered_commits.epochs.insert(PRODUCER, 0);
+    assert_eq!(torn(&log, 3).len(), 1);
+}
+
+/// How many open transactions are committed in a log whose front is gone, given the status,
+/// start time and update time of the coordinator's records.
+fn committed(entries: &[Entry], states: &[(Status, i64, i64)], time_ms: i64) -> usize {
+    let mut scans = BTreeMap::from([(("t".to_owned(), 0), tiered(entries, time_ms, u64::MAX))]);
+    let mut decider = Decider::new(&mut scans, time_ms);
+    for (status, started_ms, updated_ms) in states.iter().copied() {
+        decider.decide(&saved::Saved {
+            producer: Producer { id: PRODUCER, epoch: 0 },
+            status,
+            partitions: [("t".into(), 0)].into(),
+            started_ms,
+            updated_ms,
+            ..saved::Saved::new(PRODUCER)
+        });
+    }
+    scans.values().map(|scan| scan.cut().commits.len()).sum()
+}
+
+#[test]
+fn a_transaction_does_not_get_the_decision_of_one_before_the_log_start() {
+    let (first, next) = ((Status::PrepareCommit, 10, 20), (Status::Ongoing, 30, 30));
+    let second = (Status::PrepareCommit, 30, 40);
+    assert_eq!(committed(&[Plain(12), Commit(22), Data(31)], &[first], 21), 0, "a late marker");
+    // The first batch has an old timestamp.
+    let open = [Plain(1), Data(31)];
+    assert_eq!(committed(&open, &[first, next], i64::MAX), 0);
+    assert_eq!(committed(&open, &[first, next, second], i64::MAX), 1);
+    let ended = [Plain(1), Data(31), Commit(42)];
+    assert_eq!(committed(&ended, &[first, next, second], 35), 0);
+    assert_eq!(committed(&ended, &[first, next, second], 41), 1);
+}
+
+#[test]
+fn a_later_transaction_leaves_the_first_local_one_its_decision() {
+    let states = [(Status::PrepareCommit, 10, 20), (Status::PrepareAbort, 30, 40)];
+    assert_eq!(committed(&[Plain(1), Data(11)], &states, i64::MAX), 1, "a lagging replica");
+    assert_eq!(committed(&[Plain(1), Data(-5000), Commit(22)], &states, 21), 1);
+}
