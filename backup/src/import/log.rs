@@ -39,7 +39,7 @@ pub struct Cut {
     /// The transactions that are committed, by producer ID and first offset in the restored
     /// segments. Others are aborted.
     pub commits: BTreeSet<(i64, u64)>,
-    /// The omitted markers that may end a transaction of the chunks, with their epochs, by producer.
+    /// By producer, the omitted marker that may end a transaction of the chunks, and its epoch.
     pub tiered_markers: BTreeMap<i64, (Marker, i16)>,
 }
 
