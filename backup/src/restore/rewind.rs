@@ -68,8 +68,26 @@ struct Transaction {
     is_decided: bool,
     /// Whether that decision may be an earlier transaction's, whose marker was deleted.
     is_tentative: bool,
+    /// Whether a tentative abort, or commit, was withdrawn without proof that it was not its own.
+    may_be_aborted: bool,
+    may_be_committed: bool,
     /// Whether it was open across damage, which may hide its marker. It is never committed.
     is_doubtful: bool,
+}
+
+impl Transaction {
+    fn has_commit(&self) -> bool {
+        self.is_decided && self.marker == Some(Marker::Commit)
+    }
+
+    fn is_committed(&self) -> bool {
+        self.has_commit() && !self.may_be_aborted
+    }
+
+    /// Whether it is restored as aborted, although one of the decisions that fit it is a commit.
+    fn is_ambiguous(&self) -> bool {
+        !self.is_committed() && (self.has_commit() || self.may_be_committed)
+    }
 }
 
 /// What a partition's batches show.
@@ -256,6 +274,8 @@ impl Scan {
                 marker_ms: None,
                 is_decided: false,
                 is_tentative: false,
+                may_be_aborted: false,
+                may_be_committed: false,
                 is_doubtful: false,
             };
             if self.may_span() && batch.header().base_sequence() == 0 {
@@ -309,9 +329,7 @@ impl Scan {
     }
 
     fn cut(&self) -> Cut {
-        let is_committed =
-            |late: &Transaction| late.is_decided && late.marker == Some(Marker::Commit);
-        let decided = self.late.iter().filter(|(_, late)| is_committed(late));
+        let decided = self.late.iter().filter(|(_, late)| late.is_committed());
         let needed = decided.clone().map(|(_, late)| late.next).fold(self.proven, u64::max);
         let by_time = self.first_late.map(|late| late.max(needed)).filter(|end| *end < self.end);
         let mut commits = self.commits.clone();
@@ -342,9 +360,16 @@ fn losses(
             notes.push(format!(
                 "MAY BE TORN: {topic}-{index} has commits after that time (producer {}). Records \
                  of those transactions below offset {} are tiered and stay readable, while their \
-                 others are aborted. A backup made with --broker is rewound exactly",
+                 others are aborted. A backup made with --broker is not affected",
                 names(torn),
                 scan.tiered_until
+            ));
+        }
+        for (producer, _) in scan.late.iter().filter(|(_, late)| late.is_ambiguous()) {
+            notes.push(format!(
+                "{topic}-{index}: the open transaction of producer {producer} is aborted, but may \
+                 be committed in other partitions: its timestamps do not show which of that \
+                 producer's transactions it is. A backup made with --broker is not affected"
             ));
         }
         let Some(end) = cuts[place].end else { continue };

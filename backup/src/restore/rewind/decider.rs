@@ -116,14 +116,25 @@ impl<'a> Decider<'a> {
             return;
         }
         let middle_ms = state.started_ms.midpoint(state.updated_ms);
+        let span =
+            state.started_ms.saturating_sub(SKEW_MS)..state.updated_ms.saturating_add(SKEW_MS);
         for (topic, index) in &state.partitions {
             let scan = self.scans.get_mut(&(topic.to_string(), *index as u32));
             let late = scan.and_then(|scan| scan.late.get_mut(&state.producer.id));
-            let Some(late) = late.filter(|late| late.is_tentative) else { continue };
+            let Some(late) = late else { continue };
             // A marker belongs to the last decision before it.
-            if late.marker_ms.is_none_or(|marker_ms| is_decision && middle_ms < marker_ms) {
+            let may_be_its = late.marker_ms.is_none_or(|at| is_decision && middle_ms < at);
+            if late.is_tentative && may_be_its {
                 (late.is_decided, late.is_tentative) = (false, false);
-                late.marker = late.marker_ms.and(late.marker);
+                match late.marker.take_if(|_| late.marker_ms.is_none()) {
+                    Some(Marker::Abort) => late.may_be_aborted = true,
+                    Some(Marker::Commit) => late.may_be_committed = true,
+                    None => {}
+                }
+            }
+            // Only a timestamp within this transaction rules out the earlier ones.
+            if !late.is_decided && span.contains(&late.written_ms) {
+                (late.may_be_aborted, late.may_be_committed) = (false, false);
             }
         }
     }

@@ -156,9 +156,9 @@ fn a_time_that_may_tear_a_tiered_transaction_is_reported() {
     assert_eq!(torn(&log, 3).len(), 1);
 }
 
-/// How many open transactions are committed in a log whose front is gone, given the status,
-/// start time and update time of the coordinator's records.
-fn committed(entries: &[Entry], states: &[(Status, i64, i64)], time_ms: i64) -> usize {
+/// A log whose front is gone, given the status, start time and update time of the coordinator's
+/// records.
+fn decided(entries: &[Entry], states: &[(Status, i64, i64)], time_ms: i64) -> Scan {
     let mut scans = BTreeMap::from([(("t".to_owned(), 0), tiered(entries, time_ms, u64::MAX))]);
     let mut decider = Decider::new(&mut scans, time_ms);
     for (status, started_ms, updated_ms) in states.iter().copied() {
@@ -171,7 +171,11 @@ fn committed(entries: &[Entry], states: &[(Status, i64, i64)], time_ms: i64) -> 
             ..saved::Saved::new(PRODUCER)
         });
     }
-    scans.values().map(|scan| scan.cut().commits.len()).sum()
+    scans.into_values().next().unwrap()
+}
+
+fn committed(entries: &[Entry], states: &[(Status, i64, i64)], time_ms: i64) -> usize {
+    decided(entries, states, time_ms).cut().commits.len()
 }
 
 #[test]
@@ -193,4 +197,26 @@ fn a_later_transaction_leaves_the_first_local_one_its_decision() {
     let states = [(Status::PrepareCommit, 10, 20), (Status::PrepareAbort, 30, 40)];
     assert_eq!(committed(&[Plain(1), Data(11)], &states, i64::MAX), 1, "a lagging replica");
     assert_eq!(committed(&[Plain(1), Data(-5000), Commit(22)], &states, 21), 1);
+}
+
+#[test]
+fn a_transaction_that_fits_different_outcomes_is_aborted_and_reported() {
+    use Status::{Ongoing, PrepareAbort, PrepareCommit};
+    let outcome = |written_ms, first, second| {
+        let states = [(first, 10_000, 20_000), (Ongoing, 30_000, 30_000), (second, 30_000, 40_000)];
+        let scan = decided(&[Plain(1), Data(written_ms)], &states, i64::MAX);
+        (scan.cut().commits.len(), scan.late[&PRODUCER].is_ambiguous())
+    };
+    let (committed, aborted, reported) = ((1, false), (0, false), (0, true));
+    // An event time, or a producer's clock that is ahead.
+    for written_ms in [2, 90_000] {
+        assert_eq!(outcome(written_ms, PrepareAbort, PrepareCommit), reported);
+        assert_eq!(outcome(written_ms, PrepareCommit, PrepareAbort), reported);
+        assert_eq!(outcome(written_ms, PrepareCommit, Ongoing), reported);
+        assert_eq!(outcome(written_ms, PrepareCommit, PrepareCommit), committed);
+        assert_eq!(outcome(written_ms, PrepareAbort, PrepareAbort), aborted);
+    }
+    assert_eq!(outcome(35_000, PrepareAbort, PrepareCommit), committed);
+    assert_eq!(outcome(35_000, PrepareCommit, PrepareAbort), aborted);
+    assert_eq!(outcome(30_001, PrepareCommit, Ongoing), aborted);
 }
