@@ -112,6 +112,8 @@ pub struct TieredCommits {
     pub at: u64,
     /// Each producer's epoch.
     pub epochs: BTreeMap<i64, i16>,
+    /// The same for the aborted ones.
+    pub aborts: BTreeMap<i64, i16>,
     /// Whether one that has records in the segments may have ended only after the recovery point.
     pub may_be_late: bool,
 }
@@ -119,9 +121,13 @@ pub struct TieredCommits {
 impl TieredCommits {
     /// Those of an uncut manifest.
     pub fn of(manifest: &Manifest) -> TieredCommits {
-        let commits = manifest.markers.iter().filter(|m| !m.is_aborted && !m.is_open);
-        let epochs = commits.map(|m| (m.producer_id, m.producer_epoch)).collect();
-        TieredCommits { at: manifest.end.0, epochs, may_be_late: false }
+        let ended = |is_aborted: bool| {
+            let ended =
+                manifest.markers.iter().filter(|m| m.is_aborted == is_aborted && !m.is_open);
+            ended.map(|m| (m.producer_id, m.producer_epoch)).collect()
+        };
+        let (epochs, aborts) = (ended(false), ended(true));
+        TieredCommits { at: manifest.end.0, epochs, aborts, may_be_late: false }
     }
 
     /// Takes those that are open where data first goes missing. Before `at`, that is not known.

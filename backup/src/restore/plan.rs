@@ -109,7 +109,10 @@ impl Plan {
         let mut cuts = match origin {
             Origin::Broker if !is_rewound => None,
             Origin::Backup | Origin::Bucket(_) if !is_rewound => Some(BTreeMap::new()),
-            _ => Some(rewind::plan(host, &mut source, point, is_clustered, target.skip_damaged)?),
+            _ => {
+                let skip_damaged = target.skip_damaged;
+                Some(rewind::plan(host, &mut source, point, origin, is_clustered, skip_damaged)?)
+            }
         };
         cuts.iter().try_for_each(|cuts| history::refuse_rewind(&source, point, cuts))?;
         // Their state is of another instant than the partitions, whose transactions are all ended.

@@ -10,6 +10,7 @@ mod decider;
 mod tests;
 mod tiered;
 
+use super::Origin;
 use crate::Remedy;
 use crate::disk::Disk;
 use crate::host::{Course, Host, Total};
@@ -66,9 +67,11 @@ struct Transaction {
     marker_ms: Option<i64>,
     /// Whether it is known to have ended before the instant.
     is_decided: bool,
+    /// The time of the last decision that it was given, ms.
+    decided_ms: i64,
     /// Whether that decision may be an earlier transaction's, whose marker was deleted.
     is_tentative: bool,
-    /// Whether a tentative abort, or commit, was withdrawn without proof that it was not its own.
+    /// Whether it may be another transaction of its producer, which has no commit, or has one.
     may_be_aborted: bool,
     may_be_committed: bool,
     /// Whether it was open across damage, which may hide its marker. It is never committed.
@@ -132,10 +135,11 @@ struct Scan {
 }
 
 /// Reads all partitions once. What the cuts lose is added to the source's notes.
-pub fn plan(
+pub(super) fn plan(
     host: &dyn Host,
     source: &mut Source,
     point: &Point,
+    origin: Origin,
     is_clustered: bool,
     skip_damaged: bool,
 ) -> Result<BTreeMap<Place, Cut>> {
@@ -152,6 +156,10 @@ pub fn plan(
             scan = Scan::of(host.disk(), log, (time_ms, offset), course)?;
         }
         log.others.clear();
+        // It has the markers of every commit, so no decision can belong to an open transaction.
+        if origin == Origin::Backup {
+            scan.late.retain(|_, late| late.marker.is_some());
+        }
         Ok((place.clone(), scan))
     })?;
     let mut scans: BTreeMap<Place, Scan> = scans.into_iter().collect();
@@ -273,6 +281,7 @@ impl Scan {
                 marker: None,
                 marker_ms: None,
                 is_decided: false,
+                decided_ms: i64::MIN,
                 is_tentative: false,
                 may_be_aborted: false,
                 may_be_committed: false,

@@ -116,12 +116,12 @@ impl<'a> Decider<'a> {
             return;
         }
         let middle_ms = state.started_ms.midpoint(state.updated_ms);
-        let span =
-            state.started_ms.saturating_sub(SKEW_MS)..state.updated_ms.saturating_add(SKEW_MS);
         for (topic, index) in &state.partitions {
             let scan = self.scans.get_mut(&(topic.to_string(), *index as u32));
             let late = scan.and_then(|scan| scan.late.get_mut(&state.producer.id));
-            let Some(late) = late else { continue };
+            let Some(late) = late.filter(|late| late.epoch == state.producer.epoch) else {
+                continue;
+            };
             // A marker belongs to the last decision before it.
             let may_be_its = late.marker_ms.is_none_or(|at| is_decision && middle_ms < at);
             if late.is_tentative && may_be_its {
@@ -132,7 +132,11 @@ impl<'a> Decider<'a> {
                     None => {}
                 }
             }
-            // Only a timestamp within this transaction rules out the earlier ones.
+            // Only a timestamp within this transaction rules out the earlier ones. A client may
+            // set it before the start.
+            let early_ms = state.started_ms.saturating_sub(SKEW_MS);
+            let from_ms = late.decided_ms.saturating_add(SKEW_MS).clamp(early_ms, state.started_ms);
+            let span = from_ms..state.updated_ms.saturating_add(SKEW_MS);
             if !late.is_decided && span.contains(&late.written_ms) {
                 (late.may_be_aborted, late.may_be_committed) = (false, false);
             }
@@ -169,17 +173,23 @@ impl<'a> Decider<'a> {
             let is_same = match state.version >= OWN_EPOCHS {
                 true => late.epoch.saturating_add(1) == state.producer.epoch,
                 false if self.has_missed && late.marker.is_none() => false,
-                false => late.epoch == state.producer.epoch && is_earlier(late.after_ms),
+                false if late.epoch != state.producer.epoch => false,
+                // The log may start anywhere within the transaction.
+                false if late.is_after_guessed => late.after_ms <= decided_ms,
+                false => is_earlier(late.after_ms),
             };
             if is_same && may_be_older && state.version < OWN_EPOCHS && late.marker.is_none() {
                 self.unsure.extend((marker == Marker::Commit).then_some((place, producer)));
             } else if is_same && !late.is_decided && late.marker.is_none_or(|known| known == marker)
             {
-                (late.is_decided, late.marker) = (true, Some(marker));
+                (late.is_decided, late.marker, late.decided_ms) = (true, Some(marker), decided_ms);
                 // A replica that lags lacks the marker of a transaction that others have followed.
                 let span = state.started_ms.saturating_sub(SKEW_MS)..decided_ms;
                 let is_its = late.marker_ms.is_none() && span.contains(&late.written_ms);
                 late.is_tentative = late.is_after_guessed && state.version < OWN_EPOCHS && !is_its;
+                // The coordinator's replica may lack the next transaction.
+                let is_newer = late.written_ms > decided_ms.saturating_add(SKEW_MS);
+                late.may_be_aborted |= late.is_tentative && late.marker_ms.is_none() && is_newer;
             }
         }
     }

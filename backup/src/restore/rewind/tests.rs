@@ -142,6 +142,9 @@ fn a_replica_without_the_marker_of_a_tiered_transaction_follows_the_manifest() {
     let mut scan = tiered(&[Plain(1), Plain(2)], i64::MAX, u64::MAX);
     scan.spanning.finish(&log);
     assert_eq!(scan.cut().tiered_markers, [(PRODUCER, (Marker::Commit, 3))].into());
+    log.tiered_commits.aborts.insert(8, 1);
+    scan.spanning.finish(&log);
+    assert_eq!(scan.cut().tiered_markers[&8], (Marker::Abort, 1));
 }
 
 #[test]
@@ -213,10 +216,44 @@ fn a_transaction_that_fits_different_outcomes_is_aborted_and_reported() {
         assert_eq!(outcome(written_ms, PrepareAbort, PrepareCommit), reported);
         assert_eq!(outcome(written_ms, PrepareCommit, PrepareAbort), reported);
         assert_eq!(outcome(written_ms, PrepareCommit, Ongoing), reported);
-        assert_eq!(outcome(written_ms, PrepareCommit, PrepareCommit), committed);
         assert_eq!(outcome(written_ms, PrepareAbort, PrepareAbort), aborted);
     }
+    assert_eq!(outcome(2, PrepareCommit, PrepareCommit), committed);
+    assert_eq!(outcome(90_000, PrepareCommit, PrepareCommit), reported, "it may be a third");
+    assert_eq!(outcome(29_990, PrepareAbort, PrepareCommit), committed);
     assert_eq!(outcome(35_000, PrepareAbort, PrepareCommit), committed);
     assert_eq!(outcome(35_000, PrepareCommit, PrepareAbort), aborted);
     assert_eq!(outcome(30_001, PrepareCommit, Ongoing), aborted);
+}
+
+#[test]
+fn an_aborted_transaction_does_not_get_the_next_commit() {
+    use Status::{Ongoing, PrepareAbort, PrepareCommit};
+    let states = [
+        (PrepareAbort, 10_000, 20_000),
+        (Ongoing, 20_500, 20_500),
+        (PrepareCommit, 20_500, 20_600),
+    ];
+    assert_eq!(committed(&[Plain(1), Data(20_000)], &states, i64::MAX), 0, "a write at its end");
+    assert_eq!(committed(&[Plain(19_000), Data(19_000)], &states, i64::MAX), 0, "a late log start");
+}
+
+#[test]
+fn a_restarted_producer_withdraws_no_decision() {
+    let log = tiered(&[Plain(1), Data(2)], i64::MAX, u64::MAX);
+    let mut scans = BTreeMap::from([(("t".to_owned(), 0), log)]);
+    let mut decider = Decider::new(&mut scans, i64::MAX);
+    for (epoch, status, started_ms) in
+        [(0, Status::PrepareCommit, 9000), (1, Status::Ongoing, 9900)]
+    {
+        decider.decide(&saved::Saved {
+            producer: Producer { id: PRODUCER, epoch },
+            status,
+            partitions: [("t".into(), 0)].into(),
+            started_ms,
+            updated_ms: started_ms + 10,
+            ..saved::Saved::new(PRODUCER)
+        });
+    }
+    assert!(scans.values().all(|scan| scan.late[&PRODUCER].is_committed()));
 }

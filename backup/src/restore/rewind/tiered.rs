@@ -34,13 +34,12 @@ impl Spanning {
     /// Adds the manifest's markers that a lagging replica lacks. The leader of a log that ends
     /// with its chunks writes those itself.
     pub fn finish(&mut self, log: &KafkaLog) {
-        let TieredCommits { at, epochs, .. } = &log.tiered_commits;
+        let TieredCommits { at, epochs, aborts, .. } = &log.tiered_commits;
         if !(log.first()..log.end).contains(at) {
             return;
         }
         let commits = epochs.iter().map(|(producer, epoch)| (*producer, *epoch, Marker::Commit));
-        let aborts = log.tiered.markers.iter().filter(|one| one.is_aborted && !one.is_open);
-        let aborts = aborts.map(|one| (one.producer_id, one.producer_epoch, Marker::Abort));
+        let aborts = aborts.iter().map(|(producer, epoch)| (*producer, *epoch, Marker::Abort));
         for (producer, epoch, marker) in commits.chain(aborts) {
             let end = End { marker, epoch, offset: u64::MAX, time_ms: i64::MAX };
             self.0.entry(producer).or_insert(Some(end));
