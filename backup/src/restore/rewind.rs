@@ -55,8 +55,8 @@ struct Transaction {
     next: u64,
     /// It began after this time, ms.
     after_ms: i64,
-    /// Whether that time is only the timestamp of the log's first batch, which a producer has set.
-    is_after_guessed: bool,
+    /// Whether retention, tiering or compaction may have removed a later marker of its producer.
+    may_lack_previous: bool,
     /// The timestamp of its first batch, which its producer has set, ms.
     written_ms: i64,
     /// Whether it follows a marker that was clearly written after the instant.
@@ -67,18 +67,24 @@ struct Transaction {
     marker_ms: Option<i64>,
     /// Whether it is known to have ended before the instant.
     is_decided: bool,
-    /// The time of the last decision that it was given, ms.
-    decided_ms: i64,
     /// Whether that decision may be an earlier transaction's, whose marker was deleted.
     is_tentative: bool,
     /// Whether it may be another transaction of its producer, which has no commit, or has one.
     may_be_aborted: bool,
     may_be_committed: bool,
+    /// Whether it has no marker, and compaction may have removed its decision.
+    may_be_compacted: bool,
     /// Whether it was open across damage, which may hide its marker. It is never committed.
     is_doubtful: bool,
 }
 
 impl Transaction {
+    /// It was not decided before this time, ms. A timestamp may be an event time, and so
+    /// arbitrarily old, but is assumed not to lie in the future.
+    fn open_ms(&self) -> i64 {
+        self.written_ms.saturating_sub(SKEW_MS)
+    }
+
     fn has_commit(&self) -> bool {
         self.is_decided && self.marker == Some(Marker::Commit)
     }
@@ -87,9 +93,13 @@ impl Transaction {
         self.has_commit() && !self.may_be_aborted
     }
 
-    /// Whether it is restored as aborted, although one of the decisions that fit it is a commit.
-    fn is_ambiguous(&self) -> bool {
-        !self.is_committed() && (self.has_commit() || self.may_be_committed)
+    /// Why it is restored as aborted, if it may have been committed.
+    fn doubt(&self) -> Option<&'static str> {
+        if self.may_be_compacted && !self.is_decided {
+            return Some("compaction of __transaction_state has removed the proof");
+        }
+        let is_ambiguous = !self.is_committed() && (self.has_commit() || self.may_be_committed);
+        is_ambiguous.then_some("nothing shows which of that producer's transactions it is")
     }
 }
 
@@ -111,15 +121,15 @@ struct Scan {
     beyond: Option<u64>,
     /// The first offset whose record was compacted away.
     first_gap: Option<u64>,
-    /// If the front of the log was deleted, the timestamp of its first batch.
-    front_ms: Option<i64>,
+    /// The offset after the last one that was deleted or compacted away.
+    gap_end: Option<u64>,
     open: BTreeMap<i64, Transaction>,
     /// Each producer's first transaction without a marker before the instant.
     late: BTreeMap<i64, Transaction>,
     /// The time and epoch of each producer's last marker before the instant.
     markers: BTreeMap<i64, (i64, i16)>,
-    /// The time of each producer's last marker, also after the instant.
-    ended_ms: BTreeMap<i64, i64>,
+    /// The time and offset of each producer's last marker, also after the instant.
+    ended: BTreeMap<i64, (i64, u64)>,
     /// Committed transactions that begin before `beyond` and have their marker after it.
     commits: BTreeSet<(i64, u64)>,
     /// Committed transactions that have records from `beyond` on.
@@ -176,7 +186,6 @@ pub(super) fn plan(
         let message = "the source is damaged (see above); --skip-damaged copies the rest";
         return Err(Remedy::SkipDamaged.error(message));
     }
-    let unsure = decider.unsure;
     let is_undecided = scans.values().flat_map(|scan| scan.late.values()).any(|t| !t.is_decided);
     if is_undecided && !notes.is_empty() && !skip_damaged {
         notes.iter().for_each(|note| host.warn(note));
@@ -186,12 +195,6 @@ pub(super) fn plan(
         )));
     }
     notes.extend(torn);
-    notes.extend(unsure.iter().map(|((topic, index), producer)| {
-        format!(
-            "{topic}-{index}: the open transaction of producer {producer} may be committed in other \
-             partitions, but compaction of {TRANSACTION_TOPIC} has removed the proof"
-        )
-    }));
     let cuts = scans.iter().map(|(place, scan)| (place.clone(), scan.cut())).collect();
     notes.extend(losses(source, &scans, &cuts));
     if point.time_ms.is_some() {
@@ -247,12 +250,14 @@ impl Scan {
     fn take(&mut self, batch: &BatchView<'_>, is_front_deleted: bool) {
         let (base, next) = (batch.base_offset() as u64, batch.next_offset() as u64);
         let (producer, time_ms) = (batch.producer_id(), batch.max_timestamp());
-        if base > self.end || (batch.records_count().max(0) as u64) < next - base {
+        let is_sparse = (batch.records_count().max(0) as u64) < next - base;
+        if base > self.end || is_sparse {
             self.first_gap.get_or_insert(self.end.min(base));
+            self.gap_end = Some(if is_sparse { next } else { base });
         }
         self.end = next;
         if is_front_deleted {
-            self.front_ms.get_or_insert(time_ms);
+            self.gap_end.get_or_insert(base);
         }
         if time_ms > self.time_ms {
             self.first_late.get_or_insert(base);
@@ -266,25 +271,26 @@ impl Scan {
                 self.marker(batch, marker);
             }
         } else if batch.attributes().transactional() {
-            let previous = match &self.since_damage {
-                Some(seen) if !seen.contains(&producer) => Some(i64::MAX),
-                _ => self.ended_ms.get(&producer).copied(),
+            let previous = self.ended.get(&producer).copied();
+            let after_ms = match &self.since_damage {
+                Some(seen) if !seen.contains(&producer) => i64::MAX,
+                _ => previous.map_or(i64::MIN, |(time_ms, _)| time_ms),
             };
             let begun = Transaction {
                 epoch: batch.producer_epoch(),
                 first: base,
                 next,
-                after_ms: previous.or(self.front_ms).unwrap_or(i64::MIN),
-                is_after_guessed: previous.is_none() && self.front_ms.is_some(),
+                after_ms,
+                may_lack_previous: self.gap_end > previous.map(|(_, offset)| offset),
                 written_ms: time_ms,
                 is_later: self.is_past,
                 marker: None,
                 marker_ms: None,
                 is_decided: false,
-                decided_ms: i64::MIN,
                 is_tentative: false,
                 may_be_aborted: false,
                 may_be_committed: false,
+                may_be_compacted: false,
                 is_doubtful: false,
             };
             if self.may_span() && batch.header().base_sequence() == 0 {
@@ -311,7 +317,7 @@ impl Scan {
         self.is_past |= time_ms > self.time_ms.saturating_add(SKEW_MS);
         self.is_close |= time_ms.abs_diff(self.time_ms) <= SKEW_MS as u64;
         self.since_damage.iter_mut().for_each(|seen| _ = seen.insert(producer));
-        self.ended_ms.insert(producer, time_ms);
+        self.ended.insert(producer, (time_ms, batch.base_offset() as u64));
         let ended = self.open.remove(&producer).filter(|ended| !ended.is_doubtful);
         if time_ms > self.time_ms {
             if let Some(ended) = ended {
@@ -374,11 +380,11 @@ fn losses(
                 scan.tiered_until
             ));
         }
-        for (producer, _) in scan.late.iter().filter(|(_, late)| late.is_ambiguous()) {
+        for (producer, late) in &scan.late {
+            let Some(cause) = late.doubt() else { continue };
             notes.push(format!(
-                "{topic}-{index}: the open transaction of producer {producer} is aborted, but may \
-                 be committed in other partitions: its timestamps do not show which of that \
-                 producer's transactions it is. A backup made with --broker is not affected"
+                "{topic}-{index}: the open transaction of producer {producer} may be committed in \
+                 other partitions, but {cause}"
             ));
         }
         let Some(end) = cuts[place].end else { continue };

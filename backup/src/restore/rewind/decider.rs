@@ -25,11 +25,9 @@ pub(super) struct Decider<'a> {
     /// transaction could then be given the decision on its producer's next one.
     has_missed: bool,
     /// Compaction may have removed its decisions up to this time, ms.
-    compacted_ms: i64,
-    /// The producer epochs whose first record is left, so that compaction has removed no later one.
-    complete: BTreeSet<(i64, i16)>,
-    /// The partitions and producers whose open transaction may precede the one that was committed.
-    pub(super) unsure: BTreeSet<(Place, i64)>,
+    pub(super) compacted_ms: i64,
+    /// The producers that have had a record.
+    seen: BTreeSet<i64>,
 }
 
 impl<'a> Decider<'a> {
@@ -53,8 +51,7 @@ impl<'a> Decider<'a> {
             wanted,
             has_missed: false,
             compacted_ms: i64::MIN,
-            complete: BTreeSet::new(),
-            unsure: BTreeSet::new(),
+            seen: BTreeSet::new(),
         }
     }
 
@@ -107,12 +104,28 @@ impl<'a> Decider<'a> {
         notes
     }
 
+    /// Compaction removes the oldest records first, so a producer's first one shows what is gone.
+    fn take_first(&mut self, state: &saved::Saved) {
+        let lates = self.scans.values_mut().filter_map(|s| s.late.get_mut(&state.producer.id));
+        for late in lates.filter(|late| late.marker_ms.is_none()) {
+            let precedes_decision = match state.status {
+                _ if state.producer.epoch != late.epoch => state.producer.epoch < late.epoch,
+                Status::Empty => true,
+                _ if state.version >= OWN_EPOCHS => true,
+                Status::Ongoing | Status::PrepareCommit | Status::PrepareAbort => {
+                    state.started_ms <= late.written_ms
+                }
+                _ => false,
+            };
+            late.may_be_compacted =
+                !precedes_decision && self.compacted_ms > late.after_ms.max(late.open_ms());
+        }
+    }
+
     /// Takes back a tentative decision if the partition's batches may be this later transaction's.
     fn reconsider(&mut self, state: &saved::Saved) {
         let is_decision = matches!(state.status, Status::PrepareCommit | Status::PrepareAbort);
-        if !self.wanted.contains(&state.producer.id)
-            || !is_decision && state.status != Status::Ongoing
-        {
+        if !is_decision && state.status != Status::Ongoing {
             return;
         }
         let middle_ms = state.started_ms.midpoint(state.updated_ms);
@@ -132,24 +145,18 @@ impl<'a> Decider<'a> {
                     None => {}
                 }
             }
-            // Only a timestamp within this transaction rules out the earlier ones. A client may
-            // set it before the start.
-            let early_ms = state.started_ms.saturating_sub(SKEW_MS);
-            let from_ms = late.decided_ms.saturating_add(SKEW_MS).clamp(early_ms, state.started_ms);
-            let span = from_ms..state.updated_ms.saturating_add(SKEW_MS);
-            if !late.is_decided && span.contains(&late.written_ms) {
-                (late.may_be_aborted, late.may_be_committed) = (false, false);
-            }
         }
     }
 
     pub(super) fn decide(&mut self, state: &saved::Saved) {
+        if !self.wanted.contains(&state.producer.id) {
+            return;
+        }
+        if self.seen.insert(state.producer.id) {
+            self.take_first(state);
+        }
         self.reconsider(state);
         let marker = match state.status {
-            Status::Empty if self.wanted.contains(&state.producer.id) => {
-                self.complete.insert((state.producer.id, state.producer.epoch));
-                return;
-            }
             Status::PrepareCommit => Marker::Commit,
             Status::PrepareAbort => Marker::Abort,
             _ => return,
@@ -160,36 +167,23 @@ impl<'a> Decider<'a> {
         let middle_ms = state.started_ms.midpoint(decided_ms);
         let is_earlier = |time_ms: i64| time_ms <= middle_ms && time_ms < decided_ms;
         let has_marker = self.markers.get(&producer).is_some_and(|(at, _)| !is_earlier(*at));
-        if !self.wanted.contains(&producer) || decided_ms > self.time_ms && !has_marker {
+        if decided_ms > self.time_ms && !has_marker {
             return;
         }
         for (topic, index) in &state.partitions {
-            let place = (topic.to_string(), *index as u32);
-            let scan = self.scans.get_mut(&place);
+            let scan = self.scans.get_mut(&(topic.to_string(), *index as u32));
             let Some(late) = scan.and_then(|scan| scan.late.get_mut(&producer)) else { continue };
-            let may_be_older = self.compacted_ms > late.after_ms
-                && !self.complete.contains(&(producer, late.epoch))
-                && late.written_ms < state.started_ms.saturating_sub(SKEW_MS);
+            let is_tentative = late.may_lack_previous && state.version < OWN_EPOCHS;
+            let is_hidden = self.has_missed || late.may_be_compacted;
+            let is_too_early = is_tentative && decided_ms < late.open_ms();
             let is_same = match state.version >= OWN_EPOCHS {
                 true => late.epoch.saturating_add(1) == state.producer.epoch,
-                false if self.has_missed && late.marker.is_none() => false,
-                false if late.epoch != state.producer.epoch => false,
-                // The log may start anywhere within the transaction.
-                false if late.is_after_guessed => late.after_ms <= decided_ms,
-                false => is_earlier(late.after_ms),
+                false if late.marker_ms.is_none() && (is_hidden || is_too_early) => false,
+                false => late.epoch == state.producer.epoch && is_earlier(late.after_ms),
             };
-            if is_same && may_be_older && state.version < OWN_EPOCHS && late.marker.is_none() {
-                self.unsure.extend((marker == Marker::Commit).then_some((place, producer)));
-            } else if is_same && !late.is_decided && late.marker.is_none_or(|known| known == marker)
-            {
-                (late.is_decided, late.marker, late.decided_ms) = (true, Some(marker), decided_ms);
-                // A replica that lags lacks the marker of a transaction that others have followed.
-                let span = state.started_ms.saturating_sub(SKEW_MS)..decided_ms;
-                let is_its = late.marker_ms.is_none() && span.contains(&late.written_ms);
-                late.is_tentative = late.is_after_guessed && state.version < OWN_EPOCHS && !is_its;
-                // The coordinator's replica may lack the next transaction.
-                let is_newer = late.written_ms > decided_ms.saturating_add(SKEW_MS);
-                late.may_be_aborted |= late.is_tentative && late.marker_ms.is_none() && is_newer;
+            if is_same && !late.is_decided && late.marker.is_none_or(|known| known == marker) {
+                (late.is_decided, late.is_tentative) = (true, is_tentative);
+                late.marker = Some(marker);
             }
         }
     }

@@ -159,14 +159,28 @@ fn a_time_that_may_tear_a_tiered_transaction_is_reported() {
     assert_eq!(torn(&log, 3).len(), 1);
 }
 
-/// A log whose front is gone, given the status, start time and update time of the coordinator's
-/// records.
-fn decided(entries: &[Entry], states: &[(Status, i64, i64)], time_ms: i64) -> Scan {
-    let mut scans = BTreeMap::from([(("t".to_owned(), 0), tiered(entries, time_ms, u64::MAX))]);
+/// A coordinator's record: its status, epoch, start time and update time.
+type State = (Status, i16, i64, i64);
+
+#[derive(Debug, PartialEq)]
+enum Outcome {
+    Committed,
+    Aborted,
+    /// Aborted, with a note that it may be committed elsewhere.
+    Reported,
+}
+use Outcome::{Aborted, Committed, Reported};
+use Status::{CompleteCommit, Ongoing, PrepareAbort, PrepareCommit};
+
+/// What becomes of the log's late transaction.
+fn outcome(log: Scan, states: &[State], compacted_ms: i64) -> Outcome {
+    let time_ms = log.time_ms;
+    let mut scans = BTreeMap::from([(("t".to_owned(), 0), log)]);
     let mut decider = Decider::new(&mut scans, time_ms);
-    for (status, started_ms, updated_ms) in states.iter().copied() {
+    decider.compacted_ms = compacted_ms;
+    for (status, epoch, started_ms, updated_ms) in states.iter().copied() {
         decider.decide(&saved::Saved {
-            producer: Producer { id: PRODUCER, epoch: 0 },
+            producer: Producer { id: PRODUCER, epoch },
             status,
             partitions: [("t".into(), 0)].into(),
             started_ms,
@@ -174,86 +188,83 @@ fn decided(entries: &[Entry], states: &[(Status, i64, i64)], time_ms: i64) -> Sc
             ..saved::Saved::new(PRODUCER)
         });
     }
-    scans.into_values().next().unwrap()
-}
-
-fn committed(entries: &[Entry], states: &[(Status, i64, i64)], time_ms: i64) -> usize {
-    decided(entries, states, time_ms).cut().commits.len()
-}
-
-#[test]
-fn a_transaction_does_not_get_the_decision_of_one_before_the_log_start() {
-    let (first, next) = ((Status::PrepareCommit, 10, 20), (Status::Ongoing, 30, 30));
-    let second = (Status::PrepareCommit, 30, 40);
-    assert_eq!(committed(&[Plain(12), Commit(22), Data(31)], &[first], 21), 0, "a late marker");
-    // The first batch has an old timestamp.
-    let open = [Plain(1), Data(31)];
-    assert_eq!(committed(&open, &[first, next], i64::MAX), 0);
-    assert_eq!(committed(&open, &[first, next, second], i64::MAX), 1);
-    let ended = [Plain(1), Data(31), Commit(42)];
-    assert_eq!(committed(&ended, &[first, next, second], 35), 0);
-    assert_eq!(committed(&ended, &[first, next, second], 41), 1);
-}
-
-#[test]
-fn a_later_transaction_leaves_the_first_local_one_its_decision() {
-    let states = [(Status::PrepareCommit, 10, 20), (Status::PrepareAbort, 30, 40)];
-    assert_eq!(committed(&[Plain(1), Data(11)], &states, i64::MAX), 1, "a lagging replica");
-    assert_eq!(committed(&[Plain(1), Data(-5000), Commit(22)], &states, 21), 1);
-}
-
-#[test]
-fn a_transaction_that_fits_different_outcomes_is_aborted_and_reported() {
-    use Status::{Ongoing, PrepareAbort, PrepareCommit};
-    let outcome = |written_ms, first, second| {
-        let states = [(first, 10_000, 20_000), (Ongoing, 30_000, 30_000), (second, 30_000, 40_000)];
-        let scan = decided(&[Plain(1), Data(written_ms)], &states, i64::MAX);
-        (scan.cut().commits.len(), scan.late[&PRODUCER].is_ambiguous())
-    };
-    let (committed, aborted, reported) = ((1, false), (0, false), (0, true));
-    // An event time, or a producer's clock that is ahead.
-    for written_ms in [2, 90_000] {
-        assert_eq!(outcome(written_ms, PrepareAbort, PrepareCommit), reported);
-        assert_eq!(outcome(written_ms, PrepareCommit, PrepareAbort), reported);
-        assert_eq!(outcome(written_ms, PrepareCommit, Ongoing), reported);
-        assert_eq!(outcome(written_ms, PrepareAbort, PrepareAbort), aborted);
+    let scan = scans.into_values().next().unwrap();
+    match (scan.cut().commits.len(), scan.late[&PRODUCER].doubt()) {
+        (1, None) => Committed,
+        (0, None) => Aborted,
+        (0, Some(_)) => Reported,
+        other => panic!("{other:?}"),
     }
-    assert_eq!(outcome(2, PrepareCommit, PrepareCommit), committed);
-    assert_eq!(outcome(90_000, PrepareCommit, PrepareCommit), reported, "it may be a third");
-    assert_eq!(outcome(29_990, PrepareAbort, PrepareCommit), committed);
-    assert_eq!(outcome(35_000, PrepareAbort, PrepareCommit), committed);
-    assert_eq!(outcome(35_000, PrepareCommit, PrepareAbort), aborted);
-    assert_eq!(outcome(30_001, PrepareCommit, Ongoing), aborted);
+}
+
+/// The same for a log whose front is gone, and a coordinator's log that is complete.
+fn after_front(entries: &[Entry], states: &[State], time_ms: i64) -> Outcome {
+    outcome(tiered(entries, time_ms, u64::MAX), states, i64::MIN)
 }
 
 #[test]
-fn an_aborted_transaction_does_not_get_the_next_commit() {
-    use Status::{Ongoing, PrepareAbort, PrepareCommit};
-    let states = [
-        (PrepareAbort, 10_000, 20_000),
-        (Ongoing, 20_500, 20_500),
-        (PrepareCommit, 20_500, 20_600),
-    ];
-    assert_eq!(committed(&[Plain(1), Data(20_000)], &states, i64::MAX), 0, "a write at its end");
-    assert_eq!(committed(&[Plain(19_000), Data(19_000)], &states, i64::MAX), 0, "a late log start");
+fn a_marker_after_the_instant_belongs_to_the_last_decision_before_it() {
+    let states = [(PrepareCommit, 0, 10, 20), (Ongoing, 0, 30, 30), (PrepareCommit, 0, 30, 40)];
+    assert_eq!(after_front(&[Plain(12), Commit(22), Data(31)], &states[..1], 21), Aborted);
+    assert_eq!(after_front(&[Plain(1), Data(31), Commit(42)], &states, 35), Aborted);
+    assert_eq!(after_front(&[Plain(1), Data(31), Commit(42)], &states, 41), Committed);
+    assert_eq!(after_front(&[Plain(1), Data(-5000), Commit(22)], &states, 21), Committed);
+}
+
+#[test]
+fn without_its_previous_marker_a_transaction_commits_only_if_all_that_fit_it_did() {
+    let of = |written_ms, first, second| {
+        let states =
+            [(first, 0, 10_000, 20_000), (Ongoing, 0, 30_000, 30_000), (second, 0, 30_000, 40_000)];
+        after_front(&[Plain(written_ms), Data(written_ms)], &states, i64::MAX)
+    };
+    // These may be event times, also if they fall within the first transaction.
+    for written_ms in [2, 11_000, 19_700, 20_000, 20_900] {
+        assert_eq!(of(written_ms, PrepareAbort, PrepareCommit), Reported);
+        assert_eq!(of(written_ms, PrepareCommit, PrepareAbort), Reported);
+        assert_eq!(of(written_ms, PrepareCommit, Ongoing), Reported);
+        assert_eq!(of(written_ms, PrepareCommit, PrepareCommit), Committed);
+        assert_eq!(of(written_ms, PrepareAbort, PrepareAbort), Aborted);
+    }
+    for written_ms in [29_990, 35_000] {
+        assert_eq!(of(written_ms, PrepareAbort, PrepareCommit), Committed);
+        assert_eq!(of(written_ms, PrepareCommit, PrepareAbort), Aborted);
+        assert_eq!(of(written_ms, PrepareCommit, Ongoing), Aborted);
+    }
+    assert_eq!(of(50_000, PrepareCommit, PrepareCommit), Aborted, "the coordinator's replica lags");
 }
 
 #[test]
 fn a_restarted_producer_withdraws_no_decision() {
-    let log = tiered(&[Plain(1), Data(2)], i64::MAX, u64::MAX);
-    let mut scans = BTreeMap::from([(("t".to_owned(), 0), log)]);
-    let mut decider = Decider::new(&mut scans, i64::MAX);
-    for (epoch, status, started_ms) in
-        [(0, Status::PrepareCommit, 9000), (1, Status::Ongoing, 9900)]
-    {
-        decider.decide(&saved::Saved {
-            producer: Producer { id: PRODUCER, epoch },
-            status,
-            partitions: [("t".into(), 0)].into(),
-            started_ms,
-            updated_ms: started_ms + 10,
-            ..saved::Saved::new(PRODUCER)
-        });
-    }
-    assert!(scans.values().all(|scan| scan.late[&PRODUCER].is_committed()));
+    let states = [(PrepareCommit, 0, 10, 20), (Ongoing, 1, 30, 30)];
+    assert_eq!(after_front(&[Plain(1), Data(2)], &states, i64::MAX), Committed);
+}
+
+#[test]
+fn a_compacted_marker_does_not_pass_its_commit_on() {
+    let states = [(PrepareCommit, 0, 10_000, 20_000), (Ongoing, 0, 30_000, 30_000)];
+    let of = |base| {
+        let mut scan = Scan { time_ms: i64::MAX, offset: u64::MAX, ..Scan::default() };
+        let older = Marker::Commit.batch(5000, PRODUCER, 0, 0);
+        scan.take(&older.base_offset(0).build_batch().view(), false);
+        let mut batch = BatchBuilder::new(Codec::None).producer(PRODUCER, 0, 1).transactional();
+        batch.push(30_000, None, Some(b"x"), &[]);
+        scan.take(&batch.base_offset(base).build_batch().view(), false);
+        scan.finish();
+        outcome(scan, &states, i64::MIN)
+    };
+    assert_eq!(of(3), Aborted);
+    assert_eq!(of(1), Committed, "without a gap, the timestamp does not matter");
+}
+
+#[test]
+fn a_decision_that_may_be_compacted_is_reported_and_not_replaced() {
+    let of = |written_ms, states: &[State], compacted_ms| {
+        outcome(scan(&[Data(written_ms)], i64::MAX, u64::MAX), states, compacted_ms)
+    };
+    let next = [(Ongoing, 0, 10_700, 10_700), (PrepareCommit, 0, 10_700, 20_000)];
+    assert_eq!(of(10_000, &next, 10_700), Reported);
+    assert_eq!(of(10_700, &next, 10_700), Committed);
+    assert_eq!(of(10_690, &next, 5000), Committed, "compaction ended before it was written");
+    assert_eq!(of(10_000, &[(CompleteCommit, 0, 9990, 10_100)], 10_100), Reported);
 }
