@@ -84,6 +84,8 @@ pub struct KafkaLog {
     pub high_watermark: Option<u64>,
     /// Its leader epochs and their start offsets, as far as they are stored.
     pub history: Vec<(u32, u64)>,
+    /// Whether it is known to have every record that was committed in its partition.
+    pub is_current: bool,
     /// The partition's other replicas, the most recent first.
     pub others: Vec<KafkaLog>,
     /// What was taken from other replicas.

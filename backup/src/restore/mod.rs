@@ -178,6 +178,10 @@ fn read_nodes(host: &dyn Host, paths: &[PathBuf], takes_removed: bool) -> Result
                 continue;
             }
         }
+        let partition = metadata.topic_by_id(key.0).and_then(|t| t.partitions.get(key.1 as usize));
+        let voters = replicas.iter().chain([&first]).filter(|r| !r.is_removed && !r.is_learner);
+        let has_quorum = partition.is_some_and(|p| !may_miss(p.replicas.len(), voters.count()));
+        first.log.is_current = !is_clustered || has_quorum;
         first.log.others = replicas.into_iter().map(|replica| replica.log).collect();
         best.insert(key, first);
     }
@@ -207,6 +211,11 @@ fn same_cluster(both: [(&Path, &Directory); 2]) -> Result<()> {
     bail!("{} is not a node of the same cluster as the preceding directories", path.display())
 }
 
+/// Whether the present replicas may all lack a committed record, which is on a majority.
+fn may_miss(replicas: usize, present: usize) -> bool {
+    replicas.saturating_sub(present) > replicas / 2
+}
+
 /// What the nodes that were not given may have had.
 fn losses(
     metadata: &Metadata,
@@ -217,7 +226,7 @@ fn losses(
     for topic in metadata.topics() {
         let (mut absent, mut learners, mut ends) = (Vec::new(), Vec::new(), Vec::new());
         for (index, partition) in (0..).zip(&topic.partitions) {
-            let others = partition.replicas.iter().filter(|node| !given.contains(node)).count();
+            let present = partition.replicas.iter().filter(|node| given.contains(node)).count();
             match replicas.get(&(topic.id, index)) {
                 None if metadata.manifest((topic.id, index as i32)).is_some() => {
                     notes.push(format!(
@@ -229,8 +238,7 @@ fn losses(
                 Some(replica) if replica.is_learner => {
                     learners.push(format!("{}-{index} at offset {}", topic.name, replica.log.end));
                 }
-                // An acknowledged record is on a majority of the replicas.
-                Some(replica) if others > partition.replicas.len() / 2 => {
+                Some(replica) if may_miss(partition.replicas.len(), present) => {
                     ends.push(format!("{index}={}", replica.log.end));
                 }
                 Some(_) => {}

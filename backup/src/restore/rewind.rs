@@ -110,6 +110,8 @@ struct Scan {
     offset: u64,
     /// The copy omits the batches below this offset.
     tiered_until: u64,
+    /// Whether the replica has every committed batch.
+    is_current: bool,
     spanning: Spanning,
     /// The offset after the last batch.
     end: u64,
@@ -217,6 +219,7 @@ impl Scan {
     fn of(disk: &dyn Disk, log: &KafkaLog, point: (i64, u64), course: &Course) -> Result<Scan> {
         let ((time_ms, offset), tiered_until) = (point, log.tiered_until());
         let mut scan = Scan { time_ms, offset, tiered_until, end: log.start, ..Scan::default() };
+        scan.is_current = log.is_current;
         let damage = batches::read(disk, log, course, &mut |batch, origin| {
             if origin.follows_damage {
                 scan.damaged();

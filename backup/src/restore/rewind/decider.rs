@@ -1,6 +1,6 @@
 //! Matches the transactions that are open at the instant with their coordinators' decisions.
 
-use super::{SKEW_MS, Scan};
+use super::Scan;
 use crate::disk::Disk;
 use crate::host::Course;
 use crate::import::batches;
@@ -26,7 +26,10 @@ pub(super) struct Decider<'a> {
     has_missed: bool,
     /// Compaction may have removed its decisions up to this time, ms.
     pub(super) compacted_ms: i64,
-    /// The producers that have had a record.
+    /// Whether it has every committed record. If a partition has too, a transaction that lacks its
+    /// marker there can only be its producer's last.
+    pub(super) is_current: bool,
+    /// The producers that have had a record in it.
     seen: BTreeSet<i64>,
 }
 
@@ -51,6 +54,7 @@ impl<'a> Decider<'a> {
             wanted,
             has_missed: false,
             compacted_ms: i64::MIN,
+            is_current: false,
             seen: BTreeSet::new(),
         }
     }
@@ -60,7 +64,8 @@ impl<'a> Decider<'a> {
         if self.wanted.is_empty() {
             return Ok(Vec::new());
         }
-        (self.has_missed, self.compacted_ms) = (false, i64::MIN);
+        (self.has_missed, self.compacted_ms, self.is_current) = (false, i64::MIN, log.is_current);
+        self.seen.clear();
         let (mut end, mut precedes_gap) = (0, false);
         let damage = batches::read(disk, log, &Course::default(), &mut |batch, origin| {
             self.has_missed |= origin.follows_damage;
@@ -80,7 +85,20 @@ impl<'a> Decider<'a> {
             }
             Ok(ControlFlow::Continue(()))
         })?;
+        if !damage.places.is_empty() {
+            self.withdraw_tentative();
+        }
         Ok(damage.places)
+    }
+
+    /// Damage may hide the transactions that followed a tentative decision.
+    fn withdraw_tentative(&mut self) {
+        for (producer, late) in self.scans.values_mut().flat_map(|scan| &mut scan.late) {
+            if self.seen.contains(producer) && late.is_tentative && late.marker_ms.is_none() {
+                late.may_be_committed |= late.marker.take() == Some(Marker::Commit);
+                (late.is_decided, late.is_tentative) = (false, false);
+            }
+        }
     }
 
     /// The transactions that damage aborts in one partition, although they may have ended before
@@ -106,7 +124,8 @@ impl<'a> Decider<'a> {
 
     /// Compaction removes the oldest records first, so a producer's first one shows what is gone.
     fn take_first(&mut self, state: &saved::Saved) {
-        let lates = self.scans.values_mut().filter_map(|s| s.late.get_mut(&state.producer.id));
+        let lagging = self.scans.values_mut().filter(|scan| !(scan.is_current && self.is_current));
+        let lates = lagging.filter_map(|scan| scan.late.get_mut(&state.producer.id));
         for late in lates.filter(|late| late.marker_ms.is_none()) {
             let precedes_decision = match state.status {
                 _ if state.producer.epoch != late.epoch => state.producer.epoch < late.epoch,
@@ -131,6 +150,7 @@ impl<'a> Decider<'a> {
         let middle_ms = state.started_ms.midpoint(state.updated_ms);
         for (topic, index) in &state.partitions {
             let scan = self.scans.get_mut(&(topic.to_string(), *index as u32));
+            let may_lag = !(self.is_current && scan.as_ref().is_some_and(|scan| scan.is_current));
             let late = scan.and_then(|scan| scan.late.get_mut(&state.producer.id));
             let Some(late) = late.filter(|late| late.epoch == state.producer.epoch) else {
                 continue;
@@ -139,7 +159,7 @@ impl<'a> Decider<'a> {
             let may_be_its = late.marker_ms.is_none_or(|at| is_decision && middle_ms < at);
             if late.is_tentative && may_be_its {
                 (late.is_decided, late.is_tentative) = (false, false);
-                match late.marker.take_if(|_| late.marker_ms.is_none()) {
+                match late.marker.take_if(|_| late.marker_ms.is_none()).filter(|_| may_lag) {
                     Some(Marker::Abort) => late.may_be_aborted = true,
                     Some(Marker::Commit) => late.may_be_committed = true,
                     None => {}
@@ -172,10 +192,11 @@ impl<'a> Decider<'a> {
         }
         for (topic, index) in &state.partitions {
             let scan = self.scans.get_mut(&(topic.to_string(), *index as u32));
+            let may_lag = !(self.is_current && scan.as_ref().is_some_and(|scan| scan.is_current));
             let Some(late) = scan.and_then(|scan| scan.late.get_mut(&producer)) else { continue };
             let is_tentative = late.may_lack_previous && state.version < OWN_EPOCHS;
             let is_hidden = self.has_missed || late.may_be_compacted;
-            let is_too_early = is_tentative && decided_ms < late.open_ms();
+            let is_too_early = is_tentative && may_lag && decided_ms < late.open_ms();
             let is_same = match state.version >= OWN_EPOCHS {
                 true => late.epoch.saturating_add(1) == state.producer.epoch,
                 false if late.marker_ms.is_none() && (is_hidden || is_too_early) => false,

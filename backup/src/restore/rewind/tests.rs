@@ -174,10 +174,10 @@ use Status::{CompleteCommit, Ongoing, PrepareAbort, PrepareCommit};
 
 /// What becomes of the log's late transaction.
 fn outcome(log: Scan, states: &[State], compacted_ms: i64) -> Outcome {
-    let time_ms = log.time_ms;
+    let (time_ms, is_current) = (log.time_ms, log.is_current);
     let mut scans = BTreeMap::from([(("t".to_owned(), 0), log)]);
     let mut decider = Decider::new(&mut scans, time_ms);
-    decider.compacted_ms = compacted_ms;
+    (decider.compacted_ms, decider.is_current) = (compacted_ms, is_current);
     for (status, epoch, started_ms, updated_ms) in states.iter().copied() {
         decider.decide(&saved::Saved {
             producer: Producer { id: PRODUCER, epoch },
@@ -267,4 +267,18 @@ fn a_decision_that_may_be_compacted_is_reported_and_not_replaced() {
     assert_eq!(of(10_700, &next, 10_700), Committed);
     assert_eq!(of(10_690, &next, 5000), Committed, "compaction ended before it was written");
     assert_eq!(of(10_000, &[(CompleteCommit, 0, 9990, 10_100)], 10_100), Reported);
+}
+
+#[test]
+fn if_no_replica_lags_an_open_transaction_is_its_producers_last() {
+    for written_ms in [2, 19_700, 90_000] {
+        let of = |first, last| {
+            let log = tiered(&[Plain(1), Data(written_ms)], i64::MAX, u64::MAX);
+            let states = [(first, 0, 10_000, 20_000), (last, 0, 30_000, 40_000)];
+            outcome(Scan { is_current: true, ..log }, &states, 20_000)
+        };
+        assert_eq!(of(PrepareAbort, PrepareCommit), Committed);
+        assert_eq!(of(PrepareCommit, PrepareAbort), Aborted);
+        assert_eq!(of(PrepareCommit, Ongoing), Aborted);
+    }
 }
